@@ -8,11 +8,12 @@
 #include "base/text.h"
 #include "net/hmac.h"
 
-#define VERSION     1
-#define NONCE_AT    9
-#define NONCE_BYTES 12
-#define HEAD_BYTES  (NONCE_AT + NONCE_BYTES)
-#define TAG_BYTES   16
+#define VERSION_MOVED 2 /* a permit follows the tag */
+#define VERSION       1
+#define NONCE_AT      9
+#define NONCE_BYTES   12
+#define HEAD_BYTES    (NONCE_AT + NONCE_BYTES)
+#define TAG_BYTES     16
 _Static_assert(HEAD_BYTES + TAG_BYTES == SEAL_OVERHEAD_BYTES, "the layout in seal.h");
 
 #define SCRYPT_COST       (1u << 15)
@@ -96,7 +97,8 @@ uint64_t seal_fingerprint(struct bytes sealed)
 {
     uint64_t fingerprint;
 
-    if (sealed.size_bytes < SEAL_OVERHEAD_BYTES || sealed.base[0] != VERSION)
+    if (sealed.size_bytes < SEAL_OVERHEAD_BYTES ||
+        (sealed.base[0] != VERSION && sealed.base[0] != VERSION_MOVED))
         return 0;
     memcpy(&fingerprint, sealed.base + 1, sizeof(fingerprint));
     return fingerprint;
@@ -125,6 +127,57 @@ enum status seal_unwrap(
     }
     out->used_bytes += body.size_bytes;
     return STATUS_OK;
+}
+
+/* ---- permits --------------------------------------------------------------------------------- */
+
+void seal_permit_make(
+    const struct seal_key *key, uint64_t origin, uint64_t instance, struct writer *out)
+{
+    uint8_t bytes[32], mac[HMAC_SHA256];
+    struct writer text = writer_make(bytes, sizeof(bytes));
+
+    writer_bytes(&text, BYTES_LITERAL("permit/"));
+    writer_u64_le(&text, origin);
+    writer_u64_le(&text, instance);
+    hmac_sha256(bytes_make(key->bytes, sizeof(key->bytes)), writer_slice(&text), mac);
+    writer_u64_le(out, origin);
+    writer_copy(out, mac, SEAL_PERMIT_BYTES - sizeof(origin));
+}
+
+struct bytes seal_permit_find(struct bytes permits, uint64_t origin)
+{
+    for (size_t at = 0; at + SEAL_PERMIT_BYTES <= permits.size_bytes; at += SEAL_PERMIT_BYTES) {
+        if (memcmp(permits.base + at, &origin, sizeof(origin)) == 0)
+            return bytes_make(permits.base + at, SEAL_PERMIT_BYTES);
+    }
+    return BYTES_NONE;
+}
+
+struct bytes seal_permit_of(struct bytes sealed)
+{
+    if (sealed.size_bytes < SEAL_OVERHEAD_BYTES + SEAL_PERMIT_BYTES ||
+        sealed.base[0] != VERSION_MOVED)
+        return BYTES_NONE;
+    return bytes_after(sealed, sealed.size_bytes - SEAL_PERMIT_BYTES);
+}
+
+void seal_permit_set(struct bytes sealed, struct bytes permit, struct writer *out)
+{
+    ASSERT(sealed.size_bytes > 0);
+    writer_u8(out, permit.size_bytes > 0 ? VERSION_MOVED : VERSION);
+    writer_copy(out, sealed.base + 1, sealed.size_bytes - 1 - seal_permit_of(sealed).size_bytes);
+    writer_bytes(out, permit);
+}
+
+uint64_t seal_origin(struct bytes sealed, uint64_t instance)
+{
+    struct bytes permit = seal_permit_of(sealed);
+    uint64_t origin = instance;
+
+    if (permit.size_bytes > 0)
+        memcpy(&origin, permit.base, sizeof(origin));
+    return origin;
 }
 
 /* ---- the key file ---------------------------------------------------------------------------- */

@@ -12,6 +12,12 @@
  * The purpose says what the secret is and whose ("user/KEY"). It is not stored, and the bytes open
  * for no other: so nobody who can write the state moves a secret to another place.
  *
+ * A user's purpose names its instance. The state machine has no key, so it cannot seal a secret
+ * again when the user moves. It sets the version to 2 instead, and appends the leader's permit:
+ *
+ *    0 origin       u64, the instance that the purpose names
+ *    8 mac          16 bytes of HMAC-SHA256, over the origin and the user's present instance
+ *
  * The key file is text, mode 0600: a line of 64 hex digits for each key. Lines that begin with #
  * are comments. Keys are only ever added, so no write can take away one that is relied on. */
 #pragma once
@@ -22,6 +28,7 @@
 #define SEAL_KEY_BYTES        32
 #define SEAL_SALT_BYTES       16
 #define SEAL_OVERHEAD_BYTES   37 /* sealed bytes are so much longer than their secret */
+#define SEAL_PERMIT_BYTES     24
 #define SEAL_SECRET_BYTES_MAX (1u << 30)
 #define SEAL_FILE_NAME        "seal.key" /* in a voter's directory, unless a setting says where */
 #define SEAL_FILE_KEYS_MAX    16
@@ -52,6 +59,18 @@ MUST_USE enum status seal_unwrap(
     const struct seal_key *key, struct bytes purpose, struct bytes sealed, struct writer *out);
 /* The fingerprint of the key that would open them; 0: they are no sealed bytes. */
 uint64_t seal_fingerprint(struct bytes sealed);
+
+/* Appends a permit with which the secrets that were sealed for `origin` open in `instance`. */
+void seal_permit_make(
+    const struct seal_key *key, uint64_t origin, uint64_t instance, struct writer *out);
+/* Returns the permit for `origin` in a sequence of permits, or no bytes. */
+struct bytes seal_permit_find(struct bytes permits, uint64_t origin);
+/* Returns the permit of sealed bytes, or no bytes. */
+struct bytes seal_permit_of(struct bytes sealed);
+/* Appends the sealed bytes with this permit in place of their own. An empty one removes it. */
+void seal_permit_set(struct bytes sealed, struct bytes permit, struct writer *out);
+/* Returns the instance for which the secret of a user of `instance` was sealed. */
+uint64_t seal_origin(struct bytes sealed, uint64_t instance);
 
 /* `out` needs SEAL_FILE_BYTES_MAX at most. */
 void seal_file_encode(struct writer *out, const struct seal_file *file);

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "meta/security/seal_disk.h"
 #include "meta/state/fsm_seal.h"
+#include "meta/state/store/store_instance.h"
 
 #define SOON_MS       20u
 #define IDLE_MS       500u
@@ -29,6 +30,8 @@ struct seal_keeper {
     struct propose_command op;
     uint8_t payload[META_PAYLOAD_BYTES_MAX];
     uint64_t next_user; /* users below this id are sealed */
+
+    uint8_t permits[META_PAYLOAD_BYTES_MAX]; /* of a USERS_MOVE, until it is encoded */
 
     /* a round of asking */
     uint64_t wanted;
@@ -469,13 +472,48 @@ enum status seal_keeper_open(
     return STATUS_OK;
 }
 
+struct permits {
+    const struct seal_key *key;
+    uint64_t target;
+    struct writer out;
+};
+
+static bool permit_visit(void *context, const struct meta_row *row)
+{
+    struct permits *permits = (struct permits *)context;
+    uint64_t origin = seal_origin(row->user.sealed, row->user.instance.value);
+
+    if (seal_permit_find(writer_slice(&permits->out), origin).size_bytes == 0)
+        seal_permit_make(permits->key, origin, permits->target, &permits->out);
+    return !permits->out.failed;
+}
+
+/* Gives a USERS_MOVE one permit for each instance in which its users got their secrets. */
+static MUST_USE enum status add_permits(struct seal_keeper *keeper, const struct seal_key *key,
+    struct meta_command *command, const char **why)
+{
+    struct permits permits = { key, command->row.instance.id.value,
+        writer_make(keeper->permits, sizeof(keeper->permits)) };
+
+    *why = "the users cannot be read";
+    TRY(store_instance_all(keeper->options.store, META_TABLE_USER,
+        (struct instance_id){ command->position }, permit_visit, &permits));
+    *why = "the users got their secrets in too many different instances: rotate some secrets first";
+    if (permits.out.failed)
+        return STATUS_TOO_LARGE;
+    command->payload = writer_slice(&permits.out);
+    meta_row_hide_secrets(&command->row);
+    *why = NULL;
+    return STATUS_OK;
+}
+
 enum status seal_keeper_prepare(
     void *context, struct meta_command *command, struct seal_row_scratch *scratch, const char **why)
 {
     struct seal_keeper *keeper = (struct seal_keeper *)context;
     struct meta_row *row = &command->row;
 
-    if (!meta_row_has_secrets(row)) {
+    if (!meta_row_has_secrets(row) && command->type != META_USERS_MOVE) {
         meta_row_hide_secrets(row); /* sealed bytes are no caller's to bring */
         return STATUS_OK;
     }
@@ -484,6 +522,8 @@ enum status seal_keeper_prepare(
     if (store_format(keeper->options.store) < FSM_SEAL_FORMAT)
         return STATUS_OK;
     const struct seal_key *key = seal_keeper_key(keeper);
+    if (key != NULL && command->type == META_USERS_MOVE)
+        return add_permits(keeper, key, command, why);
     if (key != NULL)
         seal_row_wrap(keeper->env, key, row, scratch);
     if (key != NULL || BUG(keeper->env, plain_until_key))

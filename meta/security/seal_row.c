@@ -3,12 +3,14 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/hmac.h"
 
 #define PURPOSE_BYTES (32 + NAME_BYTES_MAX)
 
-_Static_assert(NAME_BYTES_MAX + SEAL_OVERHEAD_BYTES <= META_SEALED_BYTES_MAX, "any secret fits");
+_Static_assert(NAME_BYTES_MAX + SEAL_OVERHEAD_BYTES + SEAL_PERMIT_BYTES <= META_SEALED_BYTES_MAX,
+    "any secret fits");
 
-/* By what a command knows of the row before it is applied, and what never changes afterwards. */
+/* By what a command knows of the row before it is applied. Only a move changes that. */
 static struct bytes purpose_of(const struct meta_row *row, uint8_t bytes[PURPOSE_BYTES])
 {
     struct writer out = writer_make(bytes, PURPOSE_BYTES);
@@ -42,6 +44,23 @@ void seal_row_wrap(struct env *env, const struct seal_key *key, struct meta_row 
     meta_row_set_sealed(row, writer_slice(&out));
 }
 
+/* Makes a moved user what it was when its secret was sealed. It then borrows from `scratch`. */
+static MUST_USE enum status undo_move(
+    const struct seal_key *key, struct meta_user *user, struct seal_row_scratch *scratch)
+{
+    uint64_t origin = seal_origin(user->sealed, user->instance.value);
+    struct writer out = writer_make(scratch->bytes, sizeof(scratch->bytes));
+
+    seal_permit_make(key, origin, user->instance.value, &out);
+    if (!hmac_equal(out.base, seal_permit_of(user->sealed).base, SEAL_PERMIT_BYTES))
+        return STATUS_CORRUPT;
+    out = writer_make(scratch->bytes, sizeof(scratch->bytes));
+    seal_permit_set(user->sealed, BYTES_NONE, &out);
+    user->sealed = writer_slice(&out);
+    user->instance.value = origin;
+    return STATUS_OK;
+}
+
 enum status seal_row_unwrap(
     const struct seal_file *file, struct meta_row *row, struct seal_row_scratch *scratch)
 {
@@ -54,7 +73,13 @@ enum status seal_row_unwrap(
     const struct seal_key *key = seal_file_find(file, seal_fingerprint(sealed));
     if (key == NULL)
         return STATUS_DENIED;
-    if (seal_unwrap(key, purpose_of(row, purpose), sealed, &out) != STATUS_OK ||
+    struct meta_row original = *row;
+    struct seal_row_scratch unmoved;
+
+    if (row->table == META_TABLE_USER && seal_permit_of(sealed).size_bytes > 0)
+        TRY(undo_move(key, &original.user, &unmoved));
+    if (seal_unwrap(key, purpose_of(&original, purpose), meta_row_sealed(&original), &out) !=
+            STATUS_OK ||
         (row->table == META_TABLE_INSTANCE && out.used_bytes != sizeof(row->instance.receipt_keys)))
         return STATUS_CORRUPT;
     meta_row_hide_secrets(row);

@@ -146,5 +146,10 @@ enum status audit_describe(struct store *store, struct arena *arena,
     meta_row_encode(&row, &shown);
     if (!row.failed)
         out->detail = arena_copy(arena, writer_slice(&row));
-    return audit_name(store, arena, &command->row, out);
+    TRY(audit_name(store, arena, &command->row, out));
+    if (command->type == META_USERS_MOVE) { /* its subject is the instance that they leave */
+        TRY(get(store, arena, META_TABLE_INSTANCE, command->position, &shown));
+        out->subject = shown.instance.name;
+    }
+    return STATUS_OK;
 }

@@ -205,7 +205,7 @@ void audit_details_write(const struct events_record *record, char *out, size_t o
     ASSERT(out_bytes > 0);
     if (record->type > ASK_AUDIT_BASE || record->type == META_USER_ACCESS ||
         record->type == META_NODE_MARK || record->type == META_STORAGE_DRAIN ||
-        meta_row_decode(&in, &row) != STATUS_OK)
+        record->type == META_USERS_MOVE || meta_row_decode(&in, &row) != STATUS_OK)
         return;
     out[0] = 0;
     if (has_no_settings(record->type))

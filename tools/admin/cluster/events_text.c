@@ -119,6 +119,10 @@ static void arguments(const struct events_record *record, char *out, size_t out_
         SAY("%.*s", ADMIN_TEXT(record->detail));
         return;
     }
+    if (record->type == META_USERS_MOVE) {
+        SAY("from=%.*s to=%.*s", ADMIN_TEXT(record->subject), ADMIN_TEXT(record->instance));
+        return;
+    }
     if (record->type == META_STORAGE_REBALANCE)
         SAY("%s", record->to != 0 ? "on" : "off");
     if (record->type == META_TOKEN_CREATE && enrol_role_name((uint8_t)record->from) != NULL)

@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_client.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_move.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_origin.h"
 #include "net/grpc/grpc.h"
 #include "net/hmac.h"
@@ -47,6 +48,7 @@ struct sim_access {
     char authorization[160];
     struct poller pollers[POLLER_COUNT];
     struct sim_origin *origin;
+    struct sim_move *move;
     bool is_stopped;
 
     struct meta_client_call call;
@@ -334,6 +336,7 @@ struct sim_access *sim_access_start(struct sim_operator *op)
     sign(access, env->mem);
     if (create_tenant(access) != STATUS_OK || create_retry_users(access) != STATUS_OK)
         object(access, op->text);
+    access->move = sim_move_start(op);
     access->origin = sim_origin_start(world);
     for (uint32_t i = 0; i < POLLER_COUNT; i++) {
         access->pollers[i] = (struct poller){
@@ -365,6 +368,9 @@ const char *sim_access_end(struct sim_access *access)
     sim_origin_end(access->origin, why, sizeof(why));
     if (why[0] != 0)
         object(access, why);
+    const char *fault = sim_move_end(access->move);
+    if (fault != NULL)
+        object(access, fault);
     access->is_stopped = true;
     env_timer_stop(world->operator_env, &access->timer);
     while (is_busy(access))

@@ -7,6 +7,7 @@
 #include "tools/admin/admin_usable.h"
 #include "tools/admin/tenants/admin_acl.h"
 #include "tools/admin/tenants/admin_user.h"
+#include "tools/admin/tenants/admin_user_move.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_print.h"
 
@@ -170,12 +171,61 @@ static int remove_one(struct admin *admin, const struct admin_args *args)
     return tool_print_result(admin, args, ADMIN_DONE, result, tool_print_outcome);
 }
 
+static void print_move(
+    struct admin *admin, UNUSED const struct admin_args *args, const struct json_value *result)
+{
+    const struct json_value *users = json_get(result, "users");
+    const char *from = json_get_text(result, "from", ""), *to = json_get_text(result, "to", "");
+
+    for (size_t i = 0; i < json_count(users); i++)
+        printf("%suser %s moved from instance %s to %s\n", admin->is_dry_run ? "would be: " : "",
+            json_at_text(users, i, ""), from, to);
+    if (json_count(users) == 0)
+        printf("unchanged: instance %s has no users to move\n", from);
+    else if (!admin->is_dry_run)
+        admin_advise(admin,
+            "next: start the consumers, and keep the mirror running until nothing is left to copy. "
+            "Use --instance %s in your commands from now on.",
+            to);
+}
+
+static int move_all(struct admin *admin, const struct admin_args *args)
+{
+    struct admin_user_move move = { .source = admin_args_text(args, "instance", "default"),
+        .target = admin_args_text(args, "to", NULL),
+        .is_forced = admin_args_has(args, "force") };
+    char question[2 * NAME_BYTES_MAX + 96];
+    struct json_value *result;
+
+    if (move.target == NULL)
+        return tool_fail(ADMIN_USAGE, "user move", NULL, "name the new instance with --to");
+    ADMIN_TRY(admin_user_move_prepare(admin->service, &move));
+    (void)text_format(question, sizeof(question),
+        "move all users of instance %s (%u) and their clients to instance %s", move.source,
+        move.user_count, move.target);
+    if (!admin->is_dry_run && move.user_count > 0)
+        ADMIN_TRY(tool_confirm(args, "user move", "--dry-run lists the users",
+            "the users' clients lose access to the old instance", question));
+    ADMIN_TRY(admin_user_move_run(admin->service, &move, &result));
+    return tool_print_result(admin, args, ADMIN_DONE, result, print_move);
+}
+
+static const struct admin_flag move_flags[] = {
+    ADMIN_FLAG_INSTANCE,
+    ADMIN_FLAG(TEXT, "to", "NAME", "name of the instance that gets the users"),
+    ADMIN_FLAG(BOOL, "force", "", "do not check that instance's topics and broker name"),
+    { 0 },
+};
+
 const struct tool_command tool_cmd_user[] = {
     { &admin_user_create, .run = set_secret },
     { &admin_user_list, .columns = columns },
     { &admin_user_update, .print = tool_print_outcome },
     { &admin_user_rotate, .run = set_secret },
     { &admin_user_delete, .run = remove_one },
+    TOOL_COMMAND(move_all, "user", "move", "--to NAME",
+        "Move all users to another instance, with their keys and rules",
+        "tidectl user move --instance shop --to shop3", move_flags, 0, 0, .kind = &admin_user_kind),
     { 0 },
 };
 
