@@ -106,6 +106,11 @@ uint64_t env_uv_host_memory_limit(const char *root)
     return lowest < NO_LIMIT ? lowest : 0;
 }
 
+uint64_t env_uv_host_memory_bytes(void)
+{
+    return (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
 uint64_t env_uv_host_core_count(const char *root)
 {
     cpu_set_t set;

@@ -9,5 +9,7 @@ void env_uv_host_notify(const char *lines);
 /* The lowest memory limit of this process's control group and of those above it, version 1 or 2;
  * 0: there is none. `root` is "", but in tests. */
 uint64_t env_uv_host_memory_limit(const char *root);
+/* Returns the physical memory of the host. */
+uint64_t env_uv_host_memory_bytes(void);
 /* The cores that this process may run on, or fewer by the quota of a control group of version 2. */
 uint64_t env_uv_host_core_count(const char *root);

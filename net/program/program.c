@@ -114,7 +114,7 @@ void program_sources_read(const struct program *program, const struct config_tab
         out->arguments[count++] = argument.text;
     }
     out->argument_count = count;
-    out->text[0] = 0;
+    out->text[0] = out->overrides[0] = 0;
     if (path != NULL)
         config_read(program, path, out->text);
 }
@@ -152,7 +152,8 @@ void program_sources_apply(
     struct config_error error;
 
     ASSERT(table->count <= ARRAY_COUNT(settings->is_said));
-    program_memory_defaults(table, config);
+    config_defaults(table, config);
+    program_memory_fit(table, config, settings->program->memory_bytes);
     for (uint32_t i = 0; i < table->count; i++) {
         if (table->entries[i].type == CONFIG_TYPE_TEXT)
             config[table->entries[i].offset] = '\n';
@@ -167,7 +168,8 @@ void program_sources_apply(
     }
     if (config_parse_text(table, config, sources->text, &error) != STATUS_OK ||
         config_parse_args(table, config, sources->argument_count, sources->arguments, &error) !=
-            STATUS_OK)
+            STATUS_OK ||
+        config_parse_text(table, config, sources->overrides, &error) != STATUS_OK)
         program_die(settings->program, "%s", error.text);
     for (uint32_t i = 0; i < table->count; i++) {
         const struct config_entry *entry = &table->entries[i];

@@ -35,6 +35,8 @@ struct program {
     const char *meta;                 /* private: the setting */
     char hosts[ENROL_TEXT_BYTES_MAX]; /* private: of its public certificate */
     const char *unreachable;         /* private: the setting by which other hosts cannot reach it */
+    uint64_t memory_bytes;           /* private: its limit or its share; 0: it has none */
+    bool is_supervised;              /* private: it is one of several `processes` */
     bool renews;                     /* private */
     struct program_renewal *renewal; /* private */
     struct env_timer notify_timer;   /* private */
@@ -48,7 +50,8 @@ void program_fail(struct program *program, const char *reason);
 
 /* First in main. `config` gets its defaults, then DIR/node.conf, then `--config FILE`, then the
  * rest of the command line. A node that has not joined yet does so here, and its setting `tls` is
- * filled in. --help, --version and --enrol-only end here. */
+ * filled in. --help, --version and --enrol-only end here, and so does the supervisor of several
+ * `processes`. */
 void program_parse(
     struct program *program, const struct config_table *table, void *config, int argc, char **argv);
 /* Checks the setting `zone`, and puts the name of the host into an empty one. */
@@ -80,7 +83,6 @@ void program_on_voters(void *context, const char *addresses);
 void program_notify_start(struct program *program);
 void program_notify_stop(struct program *program);
 
-/* config_defaults(), lowered to shares of the memory limit of this process, if it has one. */
-void program_memory_defaults(const struct config_table *table, void *config);
+/* Lowers the defaults in `config` to shares of a memory limit, unless that is 0. */
 void program_memory_fit(const struct config_table *table, void *config, uint64_t limit_bytes);
 void program_memory_log(const struct program *program);

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/env_uv/env_uv_host.h"
 #include "net/address.h"
 #include "net/program/program_join.h"
 
@@ -362,6 +363,8 @@ void program_parse(
         .settings = { program, table, config, { false }, env_uv_process_has_ipv6(), join.data } };
 
     program_sources_read(program, table, argc, argv, &join.sources);
+    program->memory_bytes = env_uv_host_memory_limit("");
+    program_processes_attach(&join);
     program_sources_apply(&join.settings, &join.sources, "");
     if (program->role == TLS_ROLE_NONE) /* no node: it joins nothing */
         return;
@@ -373,11 +376,13 @@ void program_parse(
                              "--data. Remove either --tls, or --token and --enrol-only");
     if (!has_tls && join.data[0] == 0 && (has_token(&join) || is_only))
         program_die(program, "--data: specify a directory for the node's keys; see --help");
+    uint32_t process_count = program_processes_count(&join);
     if (!has_tls && join.data[0] != 0)
         join_directory(&join);
     else
         program_address_complete(program, &join.settings);
     join_complete(&join);
+    program_processes_run(&join, process_count);
     explicit_bzero(text_of(&join, "token"), CONFIG_TEXT_BYTES_MAX);
     program->renews = *(bool *)program_setting(&join.settings, "certificate-renewal");
     program->meta = text_of(&join, "meta");

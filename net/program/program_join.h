@@ -43,6 +43,15 @@ static inline bool has_token(const struct join *join)
     return text_of(join, "token")[0] != 0 || text_of(join, "token-file")[0] != 0;
 }
 
+/* Returns the number that a value of the setting `processes` stands for, or 0 if it is invalid. */
+uint32_t program_processes_parse(const char *text, uint64_t core_count);
+/* In a supervised process, this completes join->sources. */
+void program_processes_attach(struct join *join);
+/* Returns how many nodes this process has to run. Ends the program if the setting is invalid. */
+uint32_t program_processes_count(const struct join *join);
+/* Supervises them, and exits. Returns only if `count` is 1. Precondition: the first has joined. */
+void program_processes_run(const struct join *join, uint32_t count);
+
 /* Each of these ends the program with a remedy if it finds damage that it cannot repair. */
 
 void program_check_disk(const struct join *join, enum status status, const char *path);

@@ -1,7 +1,6 @@
 /* Fits the defaults to the memory limit of a container or a unit. At that limit the kernel kills
  * the process; at its own limits a node refuses, with a reason. See program.h. */
 #include "base/assert.h"
-#include "base/env_uv/env_uv_host.h"
 #include "net/program/program.h"
 
 /* What is left is for the program, the allocator, and what waits for replicas. */
@@ -34,15 +33,9 @@ void program_memory_fit(const struct config_table *table, void *config, uint64_t
     }
 }
 
-void program_memory_defaults(const struct config_table *table, void *config)
-{
-    config_defaults(table, config);
-    program_memory_fit(table, config, env_uv_host_memory_limit(""));
-}
-
 void program_memory_log(const struct program *program)
 {
-    uint64_t limit_bytes = env_uv_host_memory_limit("");
+    uint64_t limit_bytes = program->memory_bytes;
 
     if (limit_bytes != 0)
         LOG_EVENT(program->env, LOG_INFO, "memory.limited", "bytes=%llu",

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/env_uv/env_uv_host.h"
+#include "base/env_uv/env_uv_supervise.h"
 #include "base/text.h"
 #include "net/program/program.h"
 
@@ -15,6 +16,8 @@ static void on_look(struct env_timer *timer)
     char lines[LINES_BYTES];
 
     if (reason == NULL) {
+        if (program->is_supervised)
+            env_uv_supervise_ready();
         env_uv_host_notify("READY=1\nSTATUS=started");
         return;
     }
@@ -28,7 +31,7 @@ static void on_look(struct env_timer *timer)
 
 void program_notify_start(struct program *program)
 {
-    if (program->waits_for != NULL && getenv("NOTIFY_SOCKET") != NULL)
+    if (program->waits_for != NULL && (program->is_supervised || getenv("NOTIFY_SOCKET") != NULL))
         env_timer_after_ms(program->env, &program->notify_timer, 0, on_look);
 }
 

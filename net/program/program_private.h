@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/text.h"
+#include "net/program/node_files.h"
 #include "net/program/program.h"
 #include "net/tls_certificate.h"
 
@@ -18,6 +19,7 @@ struct program_sources {
     char *arguments[PROGRAM_ARGUMENTS_MAX];
     int argument_count;
     char text[TEXT_DECODED_BYTES(PROGRAM_CONFIG_BYTES_MAX)];
+    char overrides[NODE_FILES_CONF_BYTES]; /* from a supervisor; they win over both */
 };
 
 /* The settings of any role, by name. */

@@ -2,6 +2,7 @@
 #include "tools/admin/cluster/core/rollout.h"
 
 #include "base/text.h"
+#include "net/proto/process_name.h"
 
 #define NAME(node)      (int)(node)->name.size_bytes, (const char *)(node)->name.base
 #define SAY(text, ...)  (void)text_format(text, sizeof(text), __VA_ARGS__)
@@ -147,23 +148,35 @@ static bool must_wait(const struct rollout_facts *facts, struct rollout *out)
     return out->why[0] != 0;
 }
 
+/* The processes of one unit restart together. */
+static bool shares_unit(const struct meta_node *a, const struct meta_node *b)
+{
+    return a->role == META_ROLE_COMPUTE &&
+           bytes_equal(process_name_first(a->name), process_name_first(b->name));
+}
+
 /* True: the others of its role cannot do without it. */
 static bool pauses(const struct rollout_facts *facts, struct rollout *out)
 {
     uint8_t role = out->node->role;
-    unsigned other_count = 0;
+    unsigned other_count = 0, sibling_count = 0;
 
     for (unsigned i = 0; i < facts->row_count; i++) {
         const struct meta_node *node = node_at(facts, i);
 
-        other_count += node != NULL && node != out->node && node->role == role &&
-                       (role != META_ROLE_COMPUTE || node->state == META_NODE_ACTIVE);
+        if (node == NULL || node == out->node || node->role != role ||
+            (role == META_ROLE_COMPUTE && node->state != META_NODE_ACTIVE))
+            continue;
+        other_count++;
+        sibling_count += shares_unit(node, out->node);
     }
     if (role == META_ROLE_META && other_count < 2)
         SAY(out->why, "the other voters are not a majority, so commands and failovers wait during "
                       "the restart");
     if (role == META_ROLE_COMPUTE && other_count == 0)
         SAY(out->why, "no other compute node is serving, so clients wait during the restart");
+    if (sibling_count > 0 && sibling_count == other_count)
+        SAY(out->why, "all serving compute nodes restart with it, so clients wait meanwhile");
     for (unsigned i = 0; role == META_ROLE_STORAGE && i < facts->row_count; i++) {
         const struct meta_instance *instance = &facts->rows[i].instance;
 

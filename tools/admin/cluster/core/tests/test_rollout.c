@@ -116,3 +116,23 @@ Test(rollout, versions_compare_by_their_numbers)
                 (i > k) - (i < k));
     }
 }
+
+Test(rollout, the_processes_of_one_unit_restart_together)
+{
+    static const char *const names[] = { "compute-1", "compute-1-p2", "compute-2-p2" };
+    struct meta_row rows[ARRAY_COUNT(names)];
+    struct rollout_facts facts = { rows, 2, 0, 0, BYTES_LITERAL("0.9.0") };
+    struct rollout plan;
+    char unused[8];
+
+    for (uint32_t i = 0; i < ARRAY_COUNT(names); i++) {
+        rows[i] =
+            (struct meta_row){ .table = META_TABLE_NODE, .node = node_of("c8", i + 1, unused) };
+        rows[i].node.name = bytes_from_text(names[i]);
+    }
+    rollout_plan(&facts, &plan);
+    cr_expect_eq(plan.step, ROLLOUT_PAUSE);
+    facts.row_count++;
+    rollout_plan(&facts, &plan);
+    cr_expect_eq(plan.step, ROLLOUT_RESTART);
+}
