@@ -1,5 +1,5 @@
 /* Runs several copies of this program as child processes, and stands for them towards a service
- * manager. The children run the supervisor's own binary, even after a package has replaced the file.
+ * manager. The children run the supervisor's own binary, even after an upgrade has replaced it.
  *
  * The supervisor passes SIGTERM, SIGINT and SIGHUP on, and restarts a child that has ended. It ends
  * when no child is running. If it is killed, the kernel kills the children. */

@@ -30,5 +30,6 @@ join_storage() { # k
 }
 first_machine() { # a metadata node, a storage node, and the instance `shop` with one replica
     ctl cluster init --data m1 --advertise "$(at 1 1)" --http "$(at 1 2)" && start m1 meta && within 60 serving meta 1 &&
-        within 60 test ! -e m1/tls/ca.key && join_storage 1 && within 60 serving storage 1 && ctl instance create shop --replicas 1
+        within 60 test ! -e m1/tls/ca.key && join_storage 1 && within 60 serving storage 1 &&
+        ctl instance delete default --yes && ctl instance create shop --replicas 1
 }
