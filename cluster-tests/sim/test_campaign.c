@@ -89,6 +89,24 @@ Test(campaign, a_deleted_topic_frees_its_space, .timeout = 900)
     }
 }
 
+/* A purge and a topic's own retention, awake and asleep. */
+Test(campaign, removed_messages_free_their_space, .timeout = 900)
+{
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        const char *option = seed <= 2 ? "--deletions=2" : "--deletions=3";
+        struct sim_run_options run;
+        struct sim_result result;
+
+        make(&run, seed, 6);
+        cr_assert_eq(sim_options_set(&run.options, option), STATUS_OK);
+        run.options.sleep_ms = seed % 2 * 500;
+        sim_run(&run, &result);
+        cr_assert_eq(result.exit, SIM_PASSED,
+            "%s\nrepeat: build/bin/cluster_sim --seed %lu --seconds=6 %s --sleep_ms=%lu",
+            result.why, seed, option, run.options.sleep_ms);
+    }
+}
+
 /* C18's second half: see sim_neighbour.h. */
 Test(campaign, a_storm_gives_its_neighbour_no_error, .timeout = 900)
 {

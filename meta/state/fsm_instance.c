@@ -228,10 +228,14 @@ static MUST_USE enum status set_shards(struct fsm_call *call, struct meta_instan
 {
     uint32_t wanted = call->command->row.instance.shard_count;
 
+    /* A mirror does not know max-shards, and takes as many shards as it can get. */
+    if (sets(call, META_SETS_MIRRORED))
+        return fsm_growth_add_shards(
+            call, instance, (uint32_t)u64_min(wanted, call->command->epoch));
     if (wanted < instance->shard_count)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "the instance has %u shards, and shards cannot be removed, because they hold messages. "
-            "Quiet shards share one compute node; to have fewer, mirror into a new instance",
+            "Quiet shards share one compute node, so leave the number as it is",
             instance->shard_count);
     if (wanted > u64_max(instance->shard_count, call->command->epoch))
         return fsm_call_refuse(call, STATUS_INVALID,

@@ -79,6 +79,8 @@ static const struct view views[] = {
         "liteTtlMs orderedQueues mirror mirrorSource sendRate receiveRate storedBytes messages "
         "groupCount owners:TopicQueue groups:TopicGroup producers:Producer producersComplete may " },
     { "TopicQueue", .fields = "queue broker brokerQueue minOffset maxOffset lastMessage " },
+    { "Purge", .fields = "topic before dryRun complete removed newer sparedDeliveries sparedDelayed "
+        "sparedTransactions instanceRetentionMs " },
     { "Producer", .fields = "clientId protocol address language version idleMs " },
     { "TopicGroup", .fields = "group lag lagMs ", has_visible_group },
 

@@ -14,6 +14,7 @@
 #include "cluster-tests/sim/scenarios/cluster/sim_upgrade.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_voters.h"
 #include "cluster-tests/sim/scenarios/growth/sim_grow.h"
+#include "cluster-tests/sim/scenarios/regions/sim_regions.h"
 #include "compute/membership.h"
 
 #define SLICE_NS       20000000u /* how soon a supervisor notices */
@@ -112,6 +113,9 @@ static void configure_meta(struct sim_node *node)
     config->voter = node->number;
     if (node->world->options.meta > 1)
         name_voters(node->world, config->voters, sizeof(config->voters));
+    if ((node->world->options.stale | node->world->options.survivor |
+            node->world->options.restore) != 0)
+        config->growth_wait_ms = 200; /* so that added queues get messages in a short run */
     config->replicas = node->world->options.replicas;
     config->ack_quorum = node->world->options.quorum;
     config->snapshot_entries = node->world->options.snapshot;
@@ -119,6 +123,7 @@ static void configure_meta(struct sim_node *node)
     config->sleep_after_ms = node->world->options.sleep_ms;
     config->sleep_unlimited = true;
     sim_grow_configure(&node->world->options, config);
+    sim_regions_configure(&node->world->options, config);
 }
 
 static void configure_storage(struct sim_node *node)

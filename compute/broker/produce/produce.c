@@ -326,7 +326,11 @@ bool produce_finish(struct request *request, const struct produce_op *send)
     metrics_histogram_add(&metrics->send_ns, env_turn_ns(broker->env) - request->begun_ns);
     if (send->status == STATUS_OK) {
         metrics->send_message_count += send->message_count;
-        metering_sent(broker->metering, send->topic, send->messages, send->message_count);
+        if (send->is_classic)
+            metering_sent_classic(
+                broker->metering, send->topic, send->messages, send->message_count);
+        else
+            metering_sent(broker->metering, send->topic, send->messages, send->message_count);
         return request_resume(request);
     }
     metrics->send_failed_count++;

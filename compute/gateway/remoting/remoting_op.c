@@ -389,6 +389,12 @@ static void op_run(struct remoting_op *op)
     /* The connection's heartbeats and answers are one instance's, so it cannot serve another. */
     if (!is_new && peer->grant.instance.value != op->base.grant.instance.value &&
         peer->client != NULL) {
+        if (!access_holds(broker->access, &peer->grant)) {
+            remoting_peer_end(peer);
+            remoting_op_refuse(op, busy_code(op),
+                "the user of this connection has moved to another instance: connect again");
+            return;
+        }
         remoting_op_refuse(op, REMOTING_NO_PERMISSION,
             "this connection belongs to another instance: give each client its own instance name");
         return;

@@ -36,7 +36,8 @@ enum status fsm_growth_make_shards(
         TRY(store_desired_count(call->store, owners.nodes[i].uuid, &owners.nodes[i].load));
     for (uint32_t i = first; i < instance->shard_count; i++) {
         struct meta_row row = { .table = META_TABLE_SHARD };
-        int owner = placement_owner(owners.nodes, owners.count);
+        /* The leader's plan places an added shard, because only it respects dedicated nodes. */
+        int owner = first > 0 ? -1 : placement_owner(owners.nodes, owners.count);
 
         TRY(store_count(call->store, BYTES_LITERAL("shard"), 1, &row.shard.id.value));
         row.shard.instance = instance->id;

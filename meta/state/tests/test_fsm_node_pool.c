@@ -77,3 +77,22 @@ Test(fsm_pool, a_node_does_not_dedicate_itself)
     cr_assert_eq(TELL(REGISTER, SECOND, .dedicated_to = { 6 }), STATUS_OK);
     cr_assert_eq(heard.rows[0].node.dedicated_to.value, 0);
 }
+
+/* The leader plans at once for a shard without a node, but not for one that has a wrong node. */
+Test(fsm_pool, an_added_shard_is_not_given_to_another_instances_node)
+{
+    struct meta_command command = meta_fixture_instance("shop", 1);
+    struct meta_row row;
+
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    command.row.instance.replicas = command.row.instance.ack_quorum = 1;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(TELL(POOL, SECOND, .incarnation = 1, .dedicated_to = { 5 }), STATUS_OK);
+    command.type = META_INSTANCE_UPDATE;
+    command.position = META_SETS_SHARDS;
+    command.epoch = command.row.instance.shard_count = 2;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+    struct arena *arena = store_scratch(fixture.store);
+    cr_assert_eq(store_get(fixture.store, arena, META_TABLE_SHARD, 2, 0, &row), STATUS_OK);
+    cr_expect(uuid_is_zero(row.shard.desired));
+}

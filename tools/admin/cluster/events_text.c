@@ -62,6 +62,14 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
     else if (type == EVENTS_INSTANCE_SCALED)
         SAY("the instance's threshold changed from %" PRIu64 " to %" PRIu64 " TPS", record->from,
             record->to);
+    else if (type == EVENTS_INSTANCE_GROWN)
+        SAY("the instance grew from %" PRIu64 " to %" PRIu64 " shards", record->from, record->to);
+    else if (type == EVENTS_TOPIC_GROWN)
+        SAY("the topic of instance %.*s grew from %" PRIu64 " to %" PRIu64 " queues",
+            ADMIN_TEXT(record->instance), record->from, record->to);
+    else if (type == EVENTS_TOPIC_OPENED)
+        SAY("the topic of instance %.*s takes sends in %" PRIu64 " queues instead of %" PRIu64,
+            ADMIN_TEXT(record->instance), record->to, record->from);
     else
         SAY("%s", type < ARRAY_COUNT(plain) && plain[type] != NULL ? plain[type] : "");
 }
@@ -182,6 +190,12 @@ struct json_value *events_text_json(const struct events_record *record, const ch
         cluster_json_name(object, "subject", record->subject);
         sentence(record, text, sizeof(text));
         json_put_text(object, "message", text);
+        if (record->type >= EVENTS_INSTANCE_GROWN && record->type <= EVENTS_TOPIC_OPENED) {
+            cluster_json_name(object, "instance",
+                record->type == EVENTS_INSTANCE_GROWN ? record->subject : record->instance);
+            json_put_u64(object, "from", record->from);
+            json_put_u64(object, "to", record->to);
+        }
         return object;
     }
     text_hex(record->caller.bytes, sizeof(record->caller.bytes), false, text);

@@ -8,6 +8,7 @@
 #include "tools/admin/tenants/admin_topic.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
+#include "tools/tidectl/cmd/tenants/cmd_purge.h"
 #include "tools/tidectl/tool_print.h"
 
 #define SETTINGS_COLUMNS                                                                           \
@@ -161,6 +162,7 @@ const struct tool_command tool_cmd_topic[] = {
     { &admin_topic_list, .print = print_list },
     { &admin_topic_show, .print = print_topic },
     { &admin_topic_update, .print = tool_print_outcome },
+    { &admin_purge_topic, .run = cmd_purge_run },
     { &admin_topic_delete, .run = remove_one },
     { 0 },
 };
