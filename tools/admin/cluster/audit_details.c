@@ -102,6 +102,8 @@ static void add_instance(
     add_number(line, "replicas", instance->replicas);
     if (instance->route == META_ROUTE_ACCESS_POINT)
         add(line, "route=access-point");
+    else if ((sets & META_SETS_ROUTE) != 0)
+        add(line, "route=direct");
     add_duration(line, "retention", instance->retention_ms);
     add_capacity(line, &instance->capacity);
     if (instance->max_storage_bytes != 0) {
@@ -117,6 +119,7 @@ static void add_instance(
     add_text(line, "delay-levels", instance->delay_levels);
     add_number(line, "max-pull-messages", instance->max_pull_messages);
     add_switch(line, "open-routes", instance->open_routes);
+    add_switch(line, "auto-queues", instance->auto_queues);
     if ((sets & META_SETS_MIRRORED) != 0)
         add(line, "(copied by a mirror)");
 }
@@ -134,6 +137,13 @@ static void add_topic(
         add(line, "permission=%s", row_settings_permission_name(topic));
     add_cap(line, "max-send-tps", topic->max_send_tps);
     add_duration(line, "lite-ttl", topic->lite_ttl_ms);
+    if (topic->growth != META_GROWTH_UNSET &&
+        (topic->growth != META_GROWTH_DEFAULT || record->type == META_TOPIC_UPDATE))
+        add(line, "growth=%s", row_settings_growth_name(topic));
+    if (topic->retention_ms == META_RETENTION_NONE)
+        add(line, "retention=0s");
+    else
+        add_duration(line, "retention", topic->retention_ms);
     if (topic->mirror != META_MIRROR_NONE || record->type == META_TOPIC_MIRROR)
         add(line, "mirror=%s", api_json_word(mirrors, ARRAY_COUNT(mirrors), topic->mirror));
     add_text(line, "source", topic->mirror_source);

@@ -51,8 +51,8 @@ static void advise_on_queues(struct admin *admin, const struct meta_topic *topic
 {
     if (topic->open_queue_count != 0 && growth_can_open(topic, &admin->service->instance))
         admin_advise(admin, "note: producers get the queues in new shards after the setting "
-                            "growth-wait (one minute "
-                            "by default), so that consumers find them first");
+                            "growth-wait (one minute by default), so that consumers find them "
+                            "first");
     if (topic->write_queue_count == 0)
         return;
     admin_advise(admin,

@@ -28,12 +28,13 @@ static enum effect effect_on_topic(const struct view_topic *topic, const struct 
 
     if (topic == NULL)
         return EFFECT_CREATES;
-    bool is_same =
-        (wish->type == 0 || wish->type == topic->type) &&
-        (wish->lite_ttl_ms == 0 || ttl_ms == topic->lite_ttl_ms) &&
-        (wish->retention_ms == 0 || retention_ms == topic->retention_ms) &&
-        wish->permission == topic->permission && wish->queue_count <= topic->queue_count &&
-        (wish->write_queue_count == 0 || wish->write_queue_count == view_topic_write_queues(topic));
+    bool is_same = (wish->type == 0 || wish->type == topic->type) &&
+                   (wish->lite_ttl_ms == 0 || ttl_ms == topic->lite_ttl_ms) &&
+                   (wish->retention_ms == 0 || retention_ms == topic->retention_ms) &&
+                   wish->permission == topic->permission &&
+                   wish->queue_count <= topic->queue_count &&
+                   (wish->write_queue_count == 0 ||
+                       wish->write_queue_count == view_topic_classic_queues(topic));
     return is_same ? EFFECT_NONE : EFFECT_UPDATES;
 }
 

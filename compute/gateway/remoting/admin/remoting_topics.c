@@ -82,7 +82,7 @@ static void put_config(struct remoting_text *text, const struct view_topic *topi
         "},\"order\":false,\"perm\":%u,\"readQueueNums\":%u,\"topicFilterType\":\"SINGLE_TAG\","
         "\"topicName\":\"%s\",\"topicSysFlag\":0,\"writeQueueNums\":%u}",
         remoting_route_permission(topic->permission), topic->queue_count, topic->name,
-        view_topic_write_queues(topic));
+        view_topic_classic_queues(topic));
 }
 
 /* 351, GET_TOPIC_CONFIG. Java 5 also sends it with each 202 and 208. */

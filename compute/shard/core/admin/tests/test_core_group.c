@@ -150,8 +150,9 @@ Test(core_group, a_reset_goes_where_it_says, .init = begin, .fini = end)
     cr_expect(moves[1].had_position == 1 && lag().ready == 0);
     cr_assert_eq(reset(ASK_GROUP_RESET, GROUP_TO_EARLIEST, 0, moves), STATUS_OK);
     cr_expect_eq(receive(1, &given), 0);
-    h.shard_number = 2;
-    cr_expect_eq(reset(ASK_GROUP_RESET, GROUP_TO_LATEST, 0, moves), STATUS_INVALID);
+    h.shard_number = 2; /* An added shard may have none of the topic's queues. */
+    cr_expect_eq(reset(ASK_GROUP_RESET, GROUP_TO_LATEST, 0, moves), STATUS_OK);
+    cr_expect_eq(receive(1, &given), 1);
 }
 
 Test(core_group, a_reset_wakes_every_poll, .init = begin, .fini = end)
