@@ -382,13 +382,17 @@ static bool changes_logs(enum meta_command_type type)
     return false;
 }
 
-/* A forgotten growth may have used the same shard ids, or have put the same queues elsewhere. */
-static bool may_grow(const struct meta_command *command)
+/* Forgotten commands may have issued the same ids, or have put the same queues elsewhere. The logs
+ * would then hold another topic's messages, or another group's positions, under a new name. */
+static bool may_issue_ids(const struct meta_command *command)
 {
+    if (command->type == META_TOPIC_CREATE || command->type == META_TOPIC_AUTO_CREATE ||
+        command->type == META_TOPIC_ENSURE || command->type == META_GROUP_CREATE ||
+        command->type == META_GROUP_ENSURE)
+        return true;
     if (command->type == META_INSTANCE_UPDATE)
         return (command->position & META_SETS_SHARDS) != 0;
-    return (command->type == META_TOPIC_UPDATE || command->type == META_TOPIC_ENSURE ||
-               command->type == META_TOPIC_MIRROR) &&
+    return (command->type == META_TOPIC_UPDATE || command->type == META_TOPIC_MIRROR) &&
            command->row.topic.queue_count != 0;
 }
 
@@ -399,7 +403,7 @@ const char *witnesses_refusal(const struct witnesses *witnesses, const struct me
     if (is_stale(own) && own->is_leader)
         return "the metadata is stale: other nodes have seen commands that the leader lacks. Run"
                " `tidectl cluster health`";
-    if (own->is_waiting && (changes_logs(command->type) || may_grow(command)))
+    if (own->is_waiting && (changes_logs(command->type) || may_issue_ids(command)))
         return "the metadata node has restarted and waits for the storage nodes, which confirm that"
                " its data is current: start them";
     return NULL;

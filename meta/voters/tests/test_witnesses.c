@@ -48,6 +48,7 @@ Test(witnesses, nothing_grows_before_the_storage_nodes_have_reported)
     shards.row.instance.shard_count = queues.row.topic.queue_count = 4;
     cr_expect_neq(witness_fixture_command(&fixture, shards), STATUS_OK);
     cr_expect_neq(witness_fixture_command(&fixture, queues), STATUS_OK);
+    cr_expect_neq(witness_fixture_command(&fixture, meta_fixture_topic(1, "new", 1)), STATUS_OK);
     witness_fixture_report(&fixture, 0x20, none);
     cr_expect_eq(witness_fixture_command(&fixture, shards), STATUS_OK);
     cr_expect_eq(witness_fixture_command(&fixture, queues), STATUS_OK);

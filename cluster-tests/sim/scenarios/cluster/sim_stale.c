@@ -153,10 +153,6 @@ static void go_back(struct sim_nemesis *nemesis)
         is_blackout ? "; all lose power" : "");
     if (!is_topic_witnessed(nemesis) || world->options.stale == 3)
         stale->topic = 0;
-    /* A sole voter creates topics while it waits for the marks, and so issues their ids twice
-     * (docs/internals/guarantees.md, "Known gaps"). */
-    if (stale->tenant != NULL && stale->current == NULL)
-        sim_tenant_pause(stale->tenant, true);
     hold(stale->current, true, is_blackout);
     sim_world_stop(stale->restored, is_blackout);
     env_sim_disk_restore(stale->restored->machine);
@@ -383,7 +379,6 @@ static const char *judge_tenant(struct sim_stale *stale, const char *wrong)
 
     if (stale->tenant == NULL)
         return wrong;
-    sim_tenant_pause(stale->tenant, false);
     if (wrong == NULL)
         wrong = sim_tenant_end(stale->tenant, 0, "", &figures);
     if (wrong != NULL)

@@ -50,7 +50,7 @@ struct sim_tenant {
     struct tenant_row rows[ROWS_MAX];
     struct tenant_message messages[MESSAGES_MAX];
     uint32_t row_count, message_count, name_count, instance_count;
-    bool is_ending, is_paused;
+    bool is_ending;
     uint32_t kept;
     const char *report;
     struct sim_tenant_figures figures;
@@ -592,7 +592,7 @@ static void administer(struct sim_program *program)
         return;
     }
     while (!tenant->is_ending || sim_program_runs(&tenant->producer)) {
-        if (!tenant->is_ending && !tenant->is_paused && tenant->row_count < ROWS_MAX)
+        if (!tenant->is_ending && tenant->row_count < ROWS_MAX)
             act(tenant);
         sim_program_sleep(program, prng_between(&tenant->prng, 1, 500));
     }
@@ -625,16 +625,6 @@ void sim_tenant_destroy(struct sim_tenant *tenant)
     sim_program_deinit(&tenant->producer);
     sim_program_deinit(&tenant->administrator);
     mem_free(tenant->world->operator_env->mem, tenant);
-}
-
-void sim_tenant_pause(struct sim_tenant *tenant, bool is_paused)
-{
-    tenant->is_paused = is_paused;
-    for (uint32_t number = 1; number <= tenant->world->options.meta; number++) {
-        struct env_sim_node *voter = sim_world_node(tenant->world, SIM_META, number)->machine;
-
-        env_sim_cut(tenant->administrator.machine, voter, is_paused);
-    }
 }
 
 struct env_sim_node *sim_tenant_machine(const struct sim_tenant *tenant)

@@ -29,8 +29,6 @@ struct sim_tenant_figures {
 /* Returns when the first instance exists. */
 struct sim_tenant *sim_tenant_start(struct sim_world *world);
 void sim_tenant_destroy(struct sim_tenant *tenant);
-/* A paused tenant sends no command, and the one in flight reaches no voter. */
-void sim_tenant_pause(struct sim_tenant *tenant, bool is_paused);
 /* Returns the machine of the program that sends commands. */
 struct env_sim_node *sim_tenant_machine(const struct sim_tenant *tenant);
 
