@@ -25,6 +25,8 @@ export const topicFields = (topic) => [
   { name: 'queues', label: t('Queues'), type: 'number', min: topic?.queues ?? 1, value: topic?.queues, placeholder: t('default'), help: t('The number of queues can only grow.') },
   { name: 'permission', label: t('Clients may'), options: Object.entries(permissions()), value: topic?.permission },
   { name: 'maxSendTps', label: t('Limit on sends'), type: 'number', min: 0, value: topic?.maxSendTps, placeholder: '0', help: t('In units a second. 0 means no limit.') },
+  { name: 'retention', label: t('Retention'), value: topic && durationFlag(topic.retentionMs ?? 0),
+    help: t('Older messages are removed. 0s means the retention of the instance.') },
   { name: 'liteTtl', label: t('Lite topics expire after'), value: topic && durationFlag(topic.liteTtlMs ?? 0), when: ({ type = topic?.type }) => type === 'lite',
     help: t('A time without a new message, such as 30m. 0s means never.') },
 ];
@@ -83,6 +85,11 @@ const producersCard = ({ producers, producersComplete }) => card('producers-card
       : empty(t('The producers are not known now')),
   }));
 
+function growthOf({ canGrow, canGrowForClassic }) {
+  if (!canGrow) return t('no');
+  return canGrowForClassic ? t('for all producers') : t('for gRPC producers');
+}
+
 export const render = (topic) => [
   heading(topic.topic, { parent: ['topics', t('Topics')], badges: badge(topic.type), actions: [
     button(t('Send a test message'), () => send(topic), { kind: 'primary', refusal: refusalOf('pub', topic) }),
@@ -99,6 +106,8 @@ export const render = (topic) => [
       none: topic.groups ? empty(t('No group reads this topic'), t('A group appears here after its first receive.')) : empty(t('The lag is not known now')),
     })),
     card('settings', t('Settings'), null, facts([t('Queues'), count(topic.queues)], topic.writeQueues < topic.queues && [t('Queues for sends'), count(topic.writeQueues)],
+      [t('Grows by itself'), growthOf(topic)], topic.grown && [t('Last growth'), time(topic.grown)],
+      topic.retentionMs > 0 && [t('Retention'), duration(topic.retentionMs)],
       [t('Clients may'), wordOf(permissions(), topic.permission)],
       [t('Limit on sends'), topic.maxSendTps > 0 ? `${count(topic.maxSendTps)} TPS` : t('none')],
       topic.liteTtlMs > 0 && [t('Lite topics expire after'), duration(topic.liteTtlMs)], [t('Created'), time(topic.created)]))),
