@@ -1,4 +1,4 @@
-"""From format 17 on, a fixture holds a standby with fewer shards than its source, a gap, a retry, and dead letters that were
+"""From format 17 on, a fixture holds a standby that began with fewer shards, a gap, a retry, and dead letters that were
 resent or handled. `store` creates them and returns their list, and `check` fails over to that standby."""
 from typing import Any
 
