@@ -282,6 +282,18 @@ Test(surge, a_backlog_adds_nodes_but_no_shards)
     end();
 }
 
+Test(surge, an_instance_leaves_half_of_the_clusters_shards)
+{
+    begin(NODE_TPS, 0);
+    struct sim_node *voter = sim_world_node(&world, SIM_META, 1);
+    voter->meta_config.cluster_shards = 8;
+    load.sends_a_second = 60;
+    WITHIN_S(30, grower_alarms(voter->voter->grower)->count == 1);
+    cr_expect_eq(grower_alarms(voter->voter->grower)->all[0].hold, GROWTH_HOLD_CLUSTER_SHARDS);
+    cr_expect_eq(seen.shard_count, 4);
+    end();
+}
+
 Test(surge, a_fixed_topic_is_named_and_grows_after_the_consent)
 {
     begin(NODE_TPS, 8);

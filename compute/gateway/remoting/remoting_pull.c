@@ -49,6 +49,15 @@ static enum remoting_puller puller_of(const struct remoting_op *op)
     return is_lite ? REMOTING_PULLER_LITE : REMOTING_PULLER_MANUAL;
 }
 
+/* Go's pull consumer announces a subscription even if the application assigns its queues. */
+static bool may_assign_queues(const struct remoting_op *op)
+{
+    enum remoting_puller puller = puller_of(op);
+
+    return puller == REMOTING_PULLER_MANUAL ||
+           (puller == REMOTING_PULLER_LITE && op->frame.language == REMOTING_LANGUAGE_GO);
+}
+
 static bool may_pull(struct remoting_op *op)
 {
     struct request *request = &op->base;
@@ -108,12 +117,19 @@ static void answer_messages(struct remoting_op *op, const struct shard_pull *pul
 
 /* After PULL_OFFSET_MOVED, a broadcasting push consumer restarts from its file. Java 4.5 has not
  * written the new offset there, so it asks for the old one again, or starts at the end. Only the
- * clients that are known to write it get that code. The others follow any nextBeginOffset. */
+ * clients that are known to write it get that code. The others follow any nextBeginOffset.
+ *
+ * No push consumer gets it for removed messages. It would drop the queue for 10 to 30 s, and with
+ * a short retention its next offset would be gone by then too. */
 static enum remoting_code code_to_move(const struct remoting_op *op, const struct queue_op *queue)
 {
+    const struct shard_pull *pull = &queue->pull;
     bool saves_offset = op->frame.language == REMOTING_LANGUAGE_GO ||
                         remoting_pull_java_saves_offset(op->frame.version);
 
+    if (pull->offset < pull->min_offset && pull->next_offset == pull->min_offset &&
+        (puller_of(op) == REMOTING_PULLER_PUSH || queue->mode == SHARD_PULL_BROADCAST))
+        return REMOTING_PULL_RETRY_IMMEDIATELY;
     if (queue->reader.key == 0 || queue->mode != SHARD_PULL_BROADCAST || saves_offset)
         return REMOTING_PULL_OFFSET_MOVED;
     return REMOTING_PULL_RETRY_IMMEDIATELY;
@@ -294,8 +310,7 @@ static void on_group(struct request *request, const struct view_group *group)
 
     queue->group = group->id;
     queue->mode = SHARD_PULL_SHARED;
-    queue->uses =
-        META_USE_PULLED | (puller_of(op) == REMOTING_PULLER_MANUAL ? META_USE_ASSIGNED : 0);
+    queue->uses = META_USE_PULLED | (may_assign_queues(op) ? META_USE_ASSIGNED : 0);
     queue->has_commit = (flags_of(op) & PULL_COMMITS) != 0 && commit_offset >= 0;
     queue->commit_offset = queue->has_commit ? (uint64_t)commit_offset : 0;
     /* The pull still goes to the shard, which stores its commit or its group's first position. */

@@ -10,6 +10,7 @@ from classic.cluster import TIDECTL
 
 QUICK_ROUTES = {"PollNameServerInterval": 500}
 RATE, LOAD_SECONDS = 2000, 150
+HAS_FILTER, RETRY_AT_ONCE, OFFSET_MOVED = 4, 20, 21
 
 
 class Tenant:
@@ -73,6 +74,8 @@ def commands(case):
     assert (reset["queueCount"], reset["lag"], tenant.query("group", "show", "readers")["lag"]) == (10, 10, 10), reset
     tenant.query("topic", "update", case.name, "--queues", "auto", "--retention", "1h")
     assert tenant.topic()["canGrowForClassic"]
+    tenant.query("topic", "create", "still", "--growth", "never")
+    assert tenant.topic("still")["growthStoppedBy"] == "never"
     exported = case.run.folder / "exported.yaml"
     exported.write_text(case.cluster.run("export", "--instance", case.name))
     assert "growth: auto" in exported.read_text() and "retention: 1h" in exported.read_text().replace('"', "")
@@ -138,6 +141,9 @@ def uses(case):
              "everyone": ("push", {"MessageModel": "BROADCASTING"}, "broadcasting-consumer")}
     if case.agent.is_at_least(4, 9):
         kinds["lite"] = ("lite", {}, "pulled")
+    if not case.agent.is_java:
+        tenant.update("--open-routes", "true")
+        kinds["lite"] = ("lite", {}, "self-assigning-consumer")
     assert tenant.topic()["canGrow"] and not tenant.topic()["canGrowForClassic"]
     for name, (kind, settings, _) in kinds.items():
         tenant.query("topic", "create", name)
@@ -153,6 +159,24 @@ def uses(case):
     wait_until(lambda: found() == bars, found)
     tenant.update("--auto-queues", "true")
     assert found() == {name: None if bar == "pulled" else bar for name, bar in bars.items()}, found()
+
+
+def purged(case):
+    """a broadcasting consumer that was away during a purge gets all messages that are left"""
+    tenant = Tenant(case, "--queues", QUEUES)
+    everyone = {"MessageModel": "BROADCASTING"}
+    producer = tenant.producer()
+    first = tenant.consumer(instance=case.name, settings=everyone | {"ConsumeFromWhere": "CONSUME_FROM_FIRST_OFFSET"})
+    expect(producer.send(case.drafts(QUEUES)), first)
+    first.stop()
+    producer.send(case.drafts(QUEUES))
+    tenant.query("topic", "purge", case.name, "--yes")
+    kept = producer.send(case.drafts(QUEUES))
+    expect(kept, tenant.consumer(instance=case.name, settings=everyone))
+    with wire.Connection(case.cluster.address(), tenant.keys) as connection:
+        answers = [connection.call(wire.PULL, consumerGroup="raw", topic=case.name, queueId=0, queueOffset=0, maxMsgNums=1, sysFlag=flags,
+                                   subscription="*") for flags in (0, HAS_FILTER)]
+    assert [answer["code"] for answer in answers] == [RETRY_AT_ONCE, OFFSET_MOVED], "only a push consumer is spared the pause"
 
 
 def grow_under(case, load):
@@ -217,7 +241,8 @@ def main(run):
     cluster.start({"meta.growth-wait": "2s", "meta.max-shards": 8, "transaction-first-check": "4s"}, "--compute", 2)
     agents = [run.new_agent(client, "rocketmq.client.rebalance.waitInterval=1000") for client in run.clients]
     run.check_all([(commands, cluster, agents[0]),
-                   *((case, cluster, agent) for case in (running_clients, fixed_queues, handles, uses) for agent in agents)], pause=0.5)
+                   *((case, cluster, agent) for case in (running_clients, fixed_queues, handles, uses, purged) for agent in agents)],
+                  pause=0.5)
     for case in (by_itself, with_consent) if run.is_full else ():
         run.stop()
         cluster = run.new_cluster()

@@ -139,7 +139,7 @@ Test(declare_file, errors_name_their_line)
     expect_error(TOPIC "- name: b\n- name: a\n", 4, "also in line 2");
     expect_error(TOPIC "  queues: 0\n", 3, "1 to 4096");
     expect_error(TOPIC "  queues: 4294967297\n", 3, "1 to 4096");
-    expect_error(TOPIC "  queues: 1e3\n", 3, "whole number");
+    expect_error(TOPIC "  queues: 1e3\n", 3, "1 to 4096, or auto");
     expect_error(TOPIC "  queues:\n", 3, "has no value");
     expect_error(TOPIC "- {\"name\": null}\n", 3, "name has no value");
     expect_error(TOPIC "  queues: [1]\n", 3, "one value");

@@ -48,7 +48,8 @@ static void add(const char *id, uint32_t queue, uint64_t idle_ms, bool is_broadc
 static void expect(const char *group, const char *wanted)
 {
     static struct admin admin = { .mem = &mem };
-    static struct admin_meta meta = { .admin = &admin, .instance.id = { 1 } };
+    static struct admin_meta meta = { .admin = &admin,
+        .instance = { .id = { 1 }, .shard_count = 1 } };
     static struct meta_row row = { .table = META_TABLE_TOPIC };
     char error[JSON_ERROR_BYTES], found[256] = "";
     struct json_value *object;

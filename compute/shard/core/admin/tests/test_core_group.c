@@ -79,6 +79,8 @@ static enum status reset(
     group_reset_encode(&out, &(struct group_reset){ { GROUP }, (uint8_t)to, time_ms, 2,
                                  bytes_make(&topic, sizeof(topic)) });
     TRY(harness_ask(&h, verb, writer_slice(&out), &in.rest));
+    if (reader_left(&in) == 0)
+        return STATUS_END;
     cr_assert_eq(reader_left(&in), 2 * sizeof(*moves));
     return reader_copy(&in, moves, 2 * sizeof(*moves));
 }
@@ -151,7 +153,7 @@ Test(core_group, a_reset_goes_where_it_says, .init = begin, .fini = end)
     cr_assert_eq(reset(ASK_GROUP_RESET, GROUP_TO_EARLIEST, 0, moves), STATUS_OK);
     cr_expect_eq(receive(1, &given), 0);
     h.shard_number = 2; /* An added shard may have none of the topic's queues. */
-    cr_expect_eq(reset(ASK_GROUP_RESET, GROUP_TO_LATEST, 0, moves), STATUS_OK);
+    cr_expect_eq(reset(ASK_GROUP_RESET, GROUP_TO_LATEST, 0, moves), STATUS_END);
     cr_expect_eq(receive(1, &given), 1);
 }
 
