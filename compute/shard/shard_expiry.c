@@ -128,6 +128,7 @@ static bool pass_begin(struct shard *shard)
 
     if (!topic_next(shard, &request.topic))
         return false;
+    request.spares_copies = 1;
     request.before_ms = expired_ms(shard, retention_of(shard, request.topic));
     expiry->pass = core_purge_begin(&shard->core, PURGE_EXPIRY, request);
     return true;

@@ -66,7 +66,10 @@ struct mirror_fact {
     uint32_t queue;
     uint32_t kind; /* enum mirror_fact_kind */
     uint64_t offset, count;
-    uint64_t last_time_ms; /* the store time of a queue's newest message; 0: it is empty */
+    union {
+        uint64_t last_time_ms; /* the store time of a queue's newest message; 0: it is empty */
+        uint64_t spared_count; /* of a position: its deliveries of removed messages (removal.h) */
+    };
 };
 
 static_assert(sizeof(struct mirror_wish) == 32, "a part of the format");

@@ -12,6 +12,9 @@
 struct purge_request {
     struct topic_id topic;
     uint64_t before_ms; /* messages that were stored earlier are removed */
+    /* 1: a mirror's copies stay from the first that some group has yet to receive. A mirror copies
+     * only a group's position, so any of them may be a delivery that the source has spared. */
+    uint64_t spares_copies;
 };
 
 struct purge_counts {

@@ -122,6 +122,11 @@ bool mirror_picture_check(const struct mirror_picture *picture,
 /* The same for a group. */
 bool mirror_picture_check_group(
     const struct mirror_picture_group *group, struct mirror_problem *problem);
+/* Returns false if the group awaits a retry of a message that left the source's queue before the
+ * copy began. `only` limits the check to one topic, and may be NULL. */
+bool mirror_picture_check_spared(const struct mirror_picture *picture,
+    const struct mirror_picture_group *group, const struct mirror_picture_topic *only,
+    struct mirror_problem *problem);
 /* Returns the `remedy` of a group that has an earlier row. */
 const char *mirror_picture_group_remedy(
     const struct mirror_picture *picture, const struct mirror_picture_group *group);

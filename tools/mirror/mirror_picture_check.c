@@ -243,6 +243,29 @@ const char *mirror_picture_group_remedy(
            "removes those positions";
 }
 
+bool mirror_picture_check_spared(const struct mirror_picture *picture,
+    const struct mirror_picture_group *group, const struct mirror_picture_topic *only,
+    struct mirror_problem *problem)
+{
+    for (uint32_t i = 0; i < group->source->commit_count; i++) {
+        const struct mirror_commit *commit = &group->source->commits[i];
+        const struct mirror_picture_topic *topic = &picture->topics[commit->topic];
+
+        if (!commit->is_spared || (only != NULL && topic != only))
+            continue;
+        const struct mirror_cursor *cursor = topic->lanes[commit->queue].cursor;
+        if (cursor != NULL &&
+            commit->offset + cursor->copied_count + cursor->skipped_count < cursor->next)
+            return mirror_problem_set(problem, ADMIN_CONFLICT,
+                "let the group finish them at the source, or drop them there with `tidectl group "
+                "reset`",
+                "it has unacknowledged messages of topic %.*s that are not copied, because they "
+                "were purged or expired before the copy began",
+                ADMIN_TEXT(topic->name));
+    }
+    return true;
+}
+
 bool mirror_picture_check_group(
     const struct mirror_picture_group *group, struct mirror_problem *problem)
 {

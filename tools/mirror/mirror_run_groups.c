@@ -156,7 +156,9 @@ static void group_tell(struct mirror_run *run, const struct mirror_picture_group
             "the group was deleted here, so its positions and dead letters are no longer copied");
         mirror_run_rows_tell(run, "group", name, &problem);
     } else {
-        mirror_run_rows_tell(run, "group", name, NULL);
+        bool is_fine = mirror_picture_check_spared(run->picture, group, NULL, &problem);
+
+        mirror_run_rows_tell(run, "group", name, is_fine ? NULL : &problem);
     }
 }
 

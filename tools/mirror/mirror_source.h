@@ -68,6 +68,7 @@ struct mirror_lite {
 struct mirror_commit {
     uint32_t topic, queue; /* indexes in the catalog */
     uint64_t offset;
+    bool is_spared; /* that message has left its queue, and only this group can still get it */
 };
 
 struct mirror_group {

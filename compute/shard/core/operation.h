@@ -286,7 +286,7 @@ enum shard_offset_kind {
 /* What the offset of a SHARD_OFFSET_START query is. */
 enum shard_start {
     SHARD_START_GROUP,  /* the group's position */
-    SHARD_START_YOUNG,  /* 0: the group has no position, and the queue is empty or young */
+    SHARD_START_YOUNG,  /* the lowest: the group has no position, and the queue is empty or young */
     SHARD_START_OLDEST, /* the queue's lowest: the group has no position */
 };
 

@@ -138,7 +138,12 @@ static int purge(struct admin *admin, const struct admin_args *args, struct json
             "topic %s is a mirror, which does not copy removed messages again; nothing was removed",
             purging.name);
     purging.request.topic = row.topic.id;
+    purging.request.spares_copies = row.topic.mirror == META_MIRROR_FOLLOWING;
     ADMIN_TRY(choose_time(&purging, before));
+    if (purging.request.spares_copies != 0)
+        admin_advise(admin,
+            "note: a mirror keeps the messages that a group has yet to receive, and "
+            "counts them as newer");
     int code = ask(&purging, admin->is_dry_run ? ASK_PURGE_PLAN : ASK_TOPIC_PURGE);
     if (code == ADMIN_DONE || !admin->is_dry_run)
         *out = result_json(&purging, code == ADMIN_DONE);

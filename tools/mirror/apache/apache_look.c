@@ -173,7 +173,7 @@ static bool commits_take(struct look *look, struct findings *found,
         found->commits = (struct mirror_commit *)commits;
         found->commits[found->commit_count++] =
             (struct mirror_commit){ (uint32_t)(topic - look->catalog->topics),
-                (uint32_t)(queue - topic->queues), (uint64_t)offset };
+                (uint32_t)(queue - topic->queues), (uint64_t)offset, false };
     }
     return true;
 }

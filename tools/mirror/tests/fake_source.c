@@ -178,7 +178,8 @@ static bool on_look_groups(UNUSED struct mirror_source *source, struct mirror_ca
             uint64_t key = catalog->topics[i].queues[k].key, commit = fake_queue_of(key)->commit;
 
             if (commit != FAKE_NO_POSITION && is_up(key))
-                group->commits[group->commit_count++] = (struct mirror_commit){ i, k, commit };
+                group->commits[group->commit_count++] =
+                    (struct mirror_commit){ i, k, commit, false };
         }
     }
     return true;

@@ -455,7 +455,7 @@ static void group_set(struct grouping *grouping, struct mirror_group *group,
     for (size_t i = 0; i < count; i++) {
         const struct mirror_commit commit = { tidemq_index_find(
                                                   &grouping->index.topics, facts[i].topic.value),
-            facts[i].queue, facts[i].offset };
+            facts[i].queue, facts[i].offset, facts[i].spared_count > 0 };
 
         if (facts[i].kind == MIRROR_FACT_MEMBERS)
             group->member_count += (uint32_t)facts[i].count;

@@ -126,7 +126,9 @@ static void picture_add(struct mirror_gaps *gaps, const struct mirror_picture *p
     for (uint32_t i = 0; i < picture->group_count; i++) {
         const struct mirror_picture_group *group = &picture->groups[i];
 
-        if (group->source->commit_count > 0 && !mirror_picture_check_group(group, &problem))
+        if (group->source->commit_count > 0 &&
+            (!mirror_picture_check_group(group, &problem) ||
+                !mirror_picture_check_spared(picture, group, NULL, &problem)))
             mirror_gaps_add(gaps, "group", group->source->name, &problem, 0);
     }
 }

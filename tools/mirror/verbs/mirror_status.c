@@ -192,7 +192,8 @@ static bool group_check(const struct mirror_picture *picture,
     const struct mirror_picture_group *group, const struct mirror_safety_group *facts,
     struct mirror_problem *problem)
 {
-    if (!mirror_picture_check_group(group, problem))
+    if (!mirror_picture_check_group(group, problem) ||
+        !mirror_picture_check_spared(picture, group, NULL, problem))
         return false;
     if (facts->source_member_count > 0 && facts->target_member_count > 0)
         return mirror_problem_set(problem, ADMIN_CONFLICT, "stop its consumers on one side",

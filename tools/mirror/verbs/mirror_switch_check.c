@@ -126,6 +126,9 @@ static void group_check(const struct mirror_picture *picture,
     if ((bits & MIRROR_SAFETY_GROUP_UNSEEN) != 0)
         mirror_switch_reason_add(reasons, "group_unknown", "start the source's brokers",
             "it is not known whether group %.*s has left the source", ADMIN_TEXT(name));
+    if (!mirror_picture_check_spared(picture, group, topic, &problem))
+        mirror_switch_reason_add(reasons, "group_retries", problem.hint, "group %.*s: %s",
+            ADMIN_TEXT(name), problem.why);
     if ((bits & MIRROR_SAFETY_GROUP_BEHIND) == 0)
         return;
     if (!mirror_picture_check_group(group, &problem))

@@ -1,6 +1,7 @@
 """The checks of cluster-tests/e2e/messages/purge.      main.py TIDECTL CLIENT-ADDRESS"""
 
 import json
+import os
 import subprocess
 import sys
 from typing import Any
@@ -88,6 +89,37 @@ def reserve_time() -> None:
         sets("-1 clears it", "+reserve.time=-1", 0, None)
 
 
+def new_group() -> None:
+    query("topic create tried --queues 2")
+    query("message send tried test")
+    query("topic purge tried --yes")
+    query("message send tried real --count 8")
+    done = run("message receive tried --group fresh --count 8 --ack")
+    check(done.stdout.count("real") == 8, "a new group gets all that a new topic got after its purge", done)
+
+
+def mirrored() -> None:
+    """Precondition: `clicks` has a spared delivery."""
+    folder = os.environ["TIDEMQ_DIR"]
+    voter = next(node["rpc"] for node in query("dev status")["nodes"] if node["role"] == "meta")
+    sides = f"--instance copy --from-meta {voter} --from-keys {folder}/operator --from-instance default"
+    query("instance create copy --replicas 1")
+    query("topic create views --queues 1")
+    query("message send views seen --count 5")
+    run("message receive views --group viewers --count 2 --ack")
+    run("message receive views --group viewers --count 1 --invisible 10m")
+    run(f"mirror run {sides} --until-caught-up")
+    before = query("topic purge views --yes")["before"]
+    done = query(f"topic purge views --yes --instance copy --before {before}")
+    check((done["removed"], done["newer"]) == (2, 3), "a copy keeps the delivery that the source has spared", done)
+    says("a delivery that was spared before the copy is a gap", f"mirror status {sides}", 0, "before the copy began")
+    says("and stops a planned switch", f"mirror switch clicks {sides} -o json", 5, "group_retries")
+    query(f"mirror switch views {sides} --force --yes")
+    check(query("topic purge views --yes --instance copy")["removed"] == 3, "after the switch, a purge removes everything")
+
+
 reserve_time()
 purge()
+new_group()
+mirrored()
 sys.exit(summarize())

@@ -5,6 +5,7 @@
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/state/timer_page.h"
 #include "net/proto/space.h"
@@ -15,7 +16,7 @@
 #define HEAD_BYTES_MAX      50u
 #define QUEUES_BYTES_MAX    (STEP_COST * 25u)
 
-static_assert(sizeof(struct purge_request) == 16, "it travels as it is");
+static_assert(sizeof(struct purge_request) == 24, "it travels as it is");
 static_assert(sizeof(struct purge_counts) == 48, "it travels as it is");
 
 /* The content of one REMOVE record, and the work that went into it. */
@@ -59,13 +60,32 @@ static struct shard_queue *queue_at(
                                                                                   : NULL;
 }
 
-uint64_t core_purge_oldest_ms(const struct shard_queue *queue)
+static uint64_t oldest_ms_of(const struct shard_queue *queue)
 {
     if (queue->min_offset == queue->next_offset || resent_queue_holds_copies(queue))
         return UINT64_MAX;
     const struct queue_index_entry *entry = queue_index_find(&queue->index, queue->min_offset);
     return u64_min(
         u64_max(entry == NULL ? 0 : entry->time_ms, queue->oldest_ms), queue->last_time_ms);
+}
+
+/* Returns the offset of the first mirrored message that a group has yet to get, or UINT64_MAX. */
+static uint64_t first_awaited_copy(const struct shard_queue *queue)
+{
+    uint64_t first = UINT64_MAX;
+
+    for (uint32_t i = 0; queue->lanes != NULL && i < queue->group_count; i++) {
+        uint64_t next = u64_max(queue->groups[i]->next, queue->min_offset);
+
+        if (next < lane_run_target_end(&queue->lanes->at[0].cursor))
+            first = u64_min(first, next);
+    }
+    return first;
+}
+
+uint64_t core_purge_oldest_ms(const struct shard_queue *queue)
+{
+    return first_awaited_copy(queue) == queue->min_offset ? UINT64_MAX : oldest_ms_of(queue);
 }
 
 /* Notes the time of the message where the walk has stopped, so that later passes load no block
@@ -83,8 +103,8 @@ static void note_oldest(
         queue->oldest_ms = u64_max(queue->oldest_ms, message.store_time_ms);
 }
 
-/* Moves pass->walk to the first message that stays. */
-static enum status find_cut(struct shard_core *core, struct purge_pass *pass,
+/* Moves pass->walk to the first message that is too new to be removed. */
+static enum status find_newer(struct shard_core *core, struct purge_pass *pass,
     struct shard_queue *queue, struct step *step, struct shard_waiter *wait)
 {
     uint64_t before_ms = pass->request.before_ms;
@@ -94,7 +114,7 @@ static enum status find_cut(struct shard_core *core, struct purge_pass *pass,
         pass->walk = (struct message_walk){ queue->next_offset, 0 };
         return STATUS_OK;
     }
-    if (core_purge_oldest_ms(queue) >= before_ms) {
+    if (oldest_ms_of(queue) >= before_ms) {
         pass->walk = (struct message_walk){ queue->min_offset, 0 };
         return STATUS_OK;
     }
@@ -104,6 +124,21 @@ static enum status find_cut(struct shard_core *core, struct purge_pass *pass,
         return status == STATUS_INVALID ? STATUS_CORRUPT : status;
     wait->load_position = SHARD_NO_POSITION;
     note_oldest(core, pass, queue);
+    return STATUS_OK;
+}
+
+/* Moves pass->walk to the first message that stays. */
+static enum status find_cut(struct shard_core *core, struct purge_pass *pass,
+    struct shard_queue *queue, struct step *step, struct shard_waiter *wait)
+{
+    uint64_t limit = pass->request.spares_copies != 0 ? first_awaited_copy(queue) : UINT64_MAX;
+
+    if (limit > queue->min_offset)
+        TRY(find_newer(core, pass, queue, step, wait));
+    if (limit == queue->min_offset || limit < pass->walk.offset) {
+        pass->walk = (struct message_walk){ limit, 0 };
+        queue->oldest_ms = 0;
+    }
     return STATUS_OK;
 }
 

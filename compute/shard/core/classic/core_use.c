@@ -307,10 +307,13 @@ static enum status turn_back_if_stale(
     struct shard_core *core, struct core_use *use, const struct shard_pull *op)
 {
     if (op->offset == 0 || position_of(core, use->key) != NULL ||
-        !(op->reads_young_whole || topic_is_retry(op->topic)) ||
-        !core_read_is_young(core, shard_state_queue(&core->state, op->topic, op->queue)))
+        !(op->reads_young_whole || topic_is_retry(op->topic)))
         return STATUS_OK;
-    TRY(commit(core, use, 0, false));
+    const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
+    uint64_t first = queue == NULL ? 0 : queue->min_offset;
+    if (op->offset <= first || !core_read_is_young(core, queue))
+        return STATUS_OK;
+    TRY(commit(core, use, first, false));
     marks_change(core, position_of(core, use->key), RECORD_MARK_RESET, 0);
     return STATUS_OK;
 }

@@ -249,12 +249,14 @@ static struct mirror_fact queue_fact(const struct shard_core *core, const struct
 static void tell_positions(const struct shard_queue *queue, struct ask_work *work)
 {
     for (uint32_t i = 0; i < queue->group_count; i++)
-        tell(work, (struct mirror_fact){ .topic = queue->topic,
-                       .group = queue->groups[i]->group,
-                       .queue = queue->queue,
-                       .kind = MIRROR_FACT_POSITION,
-                       .offset = consumption_committed(queue->groups[i]),
-                       .count = queue->groups[i]->unacked_count });
+        tell(work,
+            (struct mirror_fact){ .topic = queue->topic,
+                .group = queue->groups[i]->group,
+                .queue = queue->queue,
+                .kind = MIRROR_FACT_POSITION,
+                .offset = consumption_committed(queue->groups[i]),
+                .count = queue->groups[i]->unacked_count,
+                .spared_count = consumption_count_below(queue->groups[i], queue->min_offset) });
 }
 
 /* A topic may have a million lite topics, so only its first with messages is told. */

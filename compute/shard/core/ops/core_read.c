@@ -38,8 +38,12 @@ static enum status by_time(struct shard_core *core, const struct shard_queue *qu
 
 bool core_read_is_young(const struct shard_core *core, const struct shard_queue *queue)
 {
-    return queue == NULL || queue->next_offset == 0 ||
-           (queue->min_offset == 0 && queue->created_ms + SHARD_YOUNG_MS > core->now_ms);
+    if (queue == NULL || queue->next_offset == 0)
+        return true;
+    /* Otherwise a new group would read only those queues of a new topic that a purge found empty. */
+    return queue->created_ms + SHARD_YOUNG_MS > core->now_ms &&
+           (queue->min_offset == 0 ||
+               (queue->lanes == NULL && removal_find(&core->state.removals, queue->topic) != NULL));
 }
 
 /* The group stands nowhere in this queue: it begins at the first message stored at or after
@@ -49,7 +53,7 @@ static enum status begin_group(
 {
     if (core->restriction == SHARD_NO_GROWTH)
         return STATUS_OVERLOAD;
-    op->offset = 0;
+    op->offset = queue == NULL ? 0 : queue->min_offset;
     if (!core_read_is_young(core, queue))
         TRY(by_time(core, queue, op, op->time_ms));
     struct record record = { .type = RECORD_OFFSET,
@@ -69,6 +73,7 @@ static void tell_start(
         op->offset = consumption_committed(group);
     } else if (core_read_is_young(core, queue)) {
         op->start = SHARD_START_YOUNG;
+        op->offset = queue == NULL ? 0 : queue->min_offset;
     } else {
         op->start = SHARD_START_OLDEST;
         op->offset = queue->min_offset;
@@ -341,7 +346,7 @@ static enum status check_bounds(
     work->at = u64_min(u64_max(wanted, op->min_offset), op->max_offset);
     /* That offset is from an earlier topic with the same name, so the consumer has missed all. */
     if (wanted > op->max_offset && shard_pull_has_group(op) && core_read_is_young(core, queue))
-        work->at = 0;
+        work->at = op->min_offset;
     return work->at == wanted ? STATUS_OK : STATUS_INVALID;
 }
 

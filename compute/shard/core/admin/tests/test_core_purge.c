@@ -69,7 +69,7 @@ static void send(uint32_t count)
 
 static struct purge_counts ask(enum ask_verb verb, uint64_t before_ms)
 {
-    const struct purge_request request = { { TOPIC }, before_ms };
+    const struct purge_request request = { { TOPIC }, before_ms, 0 };
     struct purge_counts counts;
     struct reader in;
 
@@ -310,9 +310,9 @@ Test(core_purge, random_purges_amid_checkpoints_and_failovers)
 
 Test(core_purge, invalid_requests_and_records_are_refused)
 {
-    const struct purge_request wrong[] = { { { 0 }, 1 },
-        { topic_dead((struct group_id){ GROUP }), 1 },
-        { topic_retry((struct group_id){ GROUP }), 1 }, { { TOPIC }, HARNESS_START_MS + 2 } };
+    const struct purge_request wrong[] = { { { 0 }, 1, 0 },
+        { topic_dead((struct group_id){ GROUP }), 1, 0 },
+        { topic_retry((struct group_id){ GROUP }), 1, 0 }, { { TOPIC }, HARNESS_START_MS + 2, 0 } };
     static const uint8_t records[][8] = { { 0 }, { TOPIC, 0, 0, 0, 0, 0, 2, 2 },
         { TOPIC, 0, 0, 0, 0, 0, 0, 1 }, { TOPIC, 0, 0, 0, 0, 0, 1, 128 } };
     struct bytes answer;
