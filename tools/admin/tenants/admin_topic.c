@@ -93,7 +93,14 @@ static int change(struct admin *admin, const struct admin_args *args, struct met
                        found->type == META_TOPIC_PRIORITY &&
                        wanted->queue_count > found->queue_count;
     uint32_t top_level = adds_levels ? found->queue_count - 1 : 0;
+    bool ends_growth = command->type == META_TOPIC_UPDATE && found != NULL &&
+                       found->growth == META_GROWTH_DEFAULT && growth_type_can_grow(found->type) &&
+                       wanted->growth == META_GROWTH_UNSET &&
+                       wanted->queue_count > found->queue_count;
     ADMIN_TRY(admin_kind_change(meta, &topics, command, name, done, out));
+    if (ends_growth)
+        admin_advise(admin, "note: the number of queues is now fixed. To let the topic grow by "
+                            "itself again, update it with --growth default");
     if (adds_levels)
         admin_advise(admin,
             "note: stored messages with a priority above %u stay at level %u, so new messages "

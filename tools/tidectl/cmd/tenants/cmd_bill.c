@@ -288,8 +288,10 @@ static int verify(struct admin *admin, const struct admin_args *args)
     if (code == ADMIN_DONE && tool_is_json())
         code = tool_print_json(admin, object);
     else if (code == ADMIN_DONE && different_count == 0)
-        printf("ledger and logs agree: hours compared %u, beyond retention %u\n", compared_count,
-            gone_count);
+        printf("%s: hours compared %u, beyond retention %u\n",
+            compared_count == 0 && gone_count > 0 ? "no hour could be verified"
+                                                  : "ledger and logs agree",
+            compared_count, gone_count);
     if (code != ADMIN_DONE || different_count == 0)
         return code;
     return tool_fail(ADMIN_CHECK_FAILED, "bill",

@@ -299,7 +299,7 @@ static void stored_print(const struct meta_instance *instance, struct stored sto
     else if (stored.is_known)
         printf(", without a limit while no other instance stores anything");
     if (stored.deleted_bytes > 0)
-        printf("; %.1f MiB of deleted topics are still on disk",
+        printf("; %.1f MiB of deleted topics or removed messages are still on disk",
             (double)stored.deleted_bytes / (double)MIB(1));
     printf("%s\n", instance->is_full ? "; full: sends are refused until there is space" : "");
 }
