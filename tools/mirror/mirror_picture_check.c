@@ -254,7 +254,7 @@ bool mirror_picture_check_spared(const struct mirror_picture *picture,
         if (!commit->is_spared || (only != NULL && topic != only))
             continue;
         const struct mirror_cursor *cursor = topic->lanes[commit->queue].cursor;
-        if (cursor != NULL &&
+        if (cursor == NULL ||
             commit->offset + cursor->copied_count + cursor->skipped_count < cursor->next)
             return mirror_problem_set(problem, ADMIN_CONFLICT,
                 "let the group finish them at the source, or drop them there with `tidectl group "

@@ -99,21 +99,22 @@ def new_group() -> None:
 
 
 def mirrored() -> None:
-    """Precondition: `clicks` has a spared delivery."""
     folder = os.environ["TIDEMQ_DIR"]
     voter = next(node["rpc"] for node in query("dev status")["nodes"] if node["role"] == "meta")
     sides = f"--instance copy --from-meta {voter} --from-keys {folder}/operator --from-instance default"
     query("instance create copy --replicas 1")
+    run("message receive tried --group stuck --count 1 --invisible 10m")
+    query("topic purge tried --yes")
     query("topic create views --queues 1")
     query("message send views seen --count 5")
     run("message receive views --group viewers --count 2 --ack")
     run("message receive views --group viewers --count 1 --invisible 10m")
-    run(f"mirror run {sides} --until-caught-up")
+    says("a delivery that was spared before the copy is a gap", f"mirror run {sides} --until-caught-up", 5, "before the copy began")
     before = query("topic purge views --yes")["before"]
     done = query(f"topic purge views --yes --instance copy --before {before}")
     check((done["removed"], done["newer"]) == (2, 3), "a copy keeps the delivery that the source has spared", done)
-    says("a delivery that was spared before the copy is a gap", f"mirror status {sides}", 0, "before the copy began")
-    says("and stops a planned switch", f"mirror switch clicks {sides} -o json", 5, "group_retries")
+    says("the status names that gap", f"mirror status {sides}", 0, "before the copy began")
+    says("and it stops a planned switch", f"mirror switch tried {sides} -o json", 5, "group_retries")
     query(f"mirror switch views {sides} --force --yes")
     check(query("topic purge views --yes --instance copy")["removed"] == 3, "after the switch, a purge removes everything")
 
