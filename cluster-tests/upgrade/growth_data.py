@@ -1,7 +1,9 @@
-"""From format 19 on, a fixture holds a grown instance, topics with placed queues, and a topic with its own retention.
+"""From format 19 on, a fixture holds a grown instance, placed queues, a topic with its own retention, a purge and a moved user.
 
 `is_refused` and `grow_stored` apply to the instance `archive`, which the fixtures of every format have."""
+import json
 import time
+from pathlib import Path
 from typing import Any
 
 import cluster
@@ -34,9 +36,13 @@ def add_queues(opened: cluster.Cluster, instance: str, topic: str, count: int) -
 def fill(opened: cluster.Cluster, client: str, topic: str, queue_count: int) -> list[dict[str, Any]]:
     """Sends until every queue has a message, and returns all messages of the topic."""
     sent: set[str] = set()
+    routed = Path(client + ".node")
     for _ in range(10):
-        receipts = opened.ask("message", "send", topic, "--count", str(4 * queue_count), "--client", client)["receipts"]
-        sent |= {receipt["messageId"] for receipt in receipts}
+        # A compute node prefers the queues of its own shards.
+        for endpoint in [node["grpc"] for node in opened.state()["nodes"] if node["role"] == "compute"]:
+            routed.write_text(json.dumps(json.loads(Path(client).read_bytes()) | {"endpoint": endpoint}), encoding="utf-8")
+            receipts = opened.ask("message", "send", topic, "--count", str(4 * queue_count), "--client", str(routed))["receipts"]
+            sent |= {receipt["messageId"] for receipt in receipts}
         found = opened.tail(client, topic, len(sent))
         if len({message["queue"] for message in found}) == queue_count and sent <= {message["messageId"] for message in found}:
             return list(found)
@@ -47,7 +53,8 @@ def create(opened: cluster.Cluster, *instance_flags: str) -> list[str]:
     """Creates the instance, and another one that takes the next shard id. Returns a user's keys."""
     opened.do("instance", "create", INSTANCE, "--shards", "2", *instance_flags)
     opened.do("instance", "create", NEIGHBOUR, "--shards", "1", *instance_flags)
-    keys = [INSTANCE, opened.ask("user", "create", INSTANCE, *HERE)["secretKey"]]
+    keys = [INSTANCE, opened.ask("user", "create", INSTANCE, "--instance", NEIGHBOUR)["secretKey"]]
+    opened.do("user", "move", "--instance", NEIGHBOUR, "--to", INSTANCE, "--force", "--yes")
     opened.do("topic", "create", "placed", "--queues", "3", *HERE)
     opened.do("topic", "create", "early", "--queues", "4", *HERE)
     opened.do("group", "create", "elder", *HERE)
@@ -61,6 +68,8 @@ def grow(opened: cluster.Cluster, keys: list[str], retention: str) -> dict[str, 
     opened.do("instance", "update", INSTANCE, "--shards", "4")
     opened.do("topic", "create", "late", "--queues", "4", "--growth", "never", "--retention", retention, *HERE)
     add_queues(opened, INSTANCE, "placed", 6)
+    opened.do("message", "send", "early", "purged", "--count", "8", "--client", client)
+    opened.do("topic", "purge", "early", "--yes", *HERE)
     topics = {}
     for topic in TOPICS:
         shown = opened.ask("topic", "show", topic, *HERE)
