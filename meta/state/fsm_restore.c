@@ -10,6 +10,7 @@
 #include "meta/state/placement_set.h"
 #include "meta/state/store/store_instance.h"
 #include "net/proto/backup.h"
+#include "net/proto/growth.h"
 
 /* Items, as their u64 members. */
 struct restore { /* STORE_KIND_RESTORE, key 0 */
@@ -319,7 +320,7 @@ enum status fsm_restore_topic(struct fsm_call *call)
     if (wrong == NULL && topic->shard_base >= SHARDS_PER_INSTANCE_MAX)
         wrong = "a topic begins at one of its instance's shards";
     if (wrong == NULL && call->format >= FORMAT_GROWTH)
-        wrong = row_rule_layout(topic, NULL);
+        wrong = growth_check_layout(topic, NULL);
     TRY(check_named(call, topic->id.value, topic->name, wrong, &is_there));
     if (is_there)
         return fsm_call_unchanged(call, NULL);
@@ -528,7 +529,7 @@ static bool layout_visit(void *context, const struct meta_row *row)
 {
     struct layouts *layouts = (struct layouts *)context;
 
-    layouts->wrong = row_rule_layout(&row->topic, layouts->instance);
+    layouts->wrong = growth_check_layout(&row->topic, layouts->instance);
     return layouts->wrong == NULL;
 }
 
@@ -536,7 +537,7 @@ static bool layout_visit(void *context, const struct meta_row *row)
 static MUST_USE enum status check_layouts(
     struct fsm_call *call, const struct meta_instance *instance)
 {
-    struct layouts layouts = { instance, row_rule_shards(instance) };
+    struct layouts layouts = { instance, growth_check_shards(instance) };
 
     if (layouts.wrong == NULL)
         TRY(store_instance_all(

@@ -4,6 +4,7 @@
 #include "meta/state/growth/fsm_growth.h"
 #include "meta/state/rules/name_rule.h"
 #include "net/proto/layout.h"
+#include "net/proto/growth.h"
 
 /* A topic that offers all its queues stores 0, so that it also offers the queues that it gets. */
 static void settle_write_queues(struct meta_topic *topic)
@@ -149,8 +150,8 @@ enum status fsm_topic_update(struct fsm_call *call)
     else if (asked.queue_count > row.topic.queue_count && row.topic.growth == META_GROWTH_DEFAULT)
         row.topic.growth = META_GROWTH_FIXED;
     TRY(fsm_growth_ask_for_queues(call, &row.topic, asked.queue_count));
-    if (row_rule_growth(&row.topic) != NULL)
-        return fsm_call_refuse(call, STATUS_INVALID, "%s", row_rule_growth(&row.topic));
+    if (growth_check_topic(&row.topic) != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", growth_check_topic(&row.topic));
     if (asked.write_queue_count != 0)
         row.topic.write_queue_count = asked.write_queue_count;
     if (row_rule_write_queues(&row.topic) != NULL)

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/state/fsm_call.h"
+#include "net/proto/growth.h"
 
 #define ITEM_BYTES (2 * META_TEXT_BYTES_MAX + 16)
 
@@ -557,9 +558,9 @@ static int by_id_latest_first(const void *a, const void *b)
 static bool has_valid_growth(const struct meta_row *row)
 {
     if (row->table == META_TABLE_INSTANCE)
-        return row_rule_shards(&row->instance) == NULL;
-    return row->table != META_TABLE_TOPIC ||
-           (row_rule_growth(&row->topic) == NULL && row_rule_layout(&row->topic, NULL) == NULL);
+        return growth_check_shards(&row->instance) == NULL;
+    return row->table != META_TABLE_TOPIC || (growth_check_topic(&row->topic) == NULL &&
+                                                 growth_check_layout(&row->topic, NULL) == NULL);
 }
 
 /* A node gets its mark and its rows from different voters, and at different times. So the latest

@@ -1,6 +1,8 @@
 /* See growth.h. The state machine applies these rules, so they are part of the format. */
 #include "net/proto/growth.h"
 
+#include "net/proto/layout.h"
+
 static const struct {
     const char *name, *text;
 } bars[] = { { NULL, NULL },
@@ -89,4 +91,51 @@ bool growth_can_open(const struct meta_topic *topic, const struct meta_instance 
         return topic->classic_queue_count != 0 && growth_has_consent(topic, instance);
     /* Without a limit for classic producers, it was a user who asked for the closed queues. */
     return topic->classic_queue_count == 0 || bar_of_sends(topic, instance) == GROWTH_FREE;
+}
+
+const char *growth_check_topic(const struct meta_topic *topic)
+{
+    uint32_t count_max = u32_max(u32_max(topic->initial_queue_count, topic->asked_queue_count),
+        u32_max(topic->open_queue_count, topic->classic_queue_count));
+
+    if (topic->growth == META_GROWTH_AUTO && !growth_type_can_grow(topic->type))
+        return "a FIFO, LITE or PRIORITY topic cannot grow by itself, because its messages are "
+               "tied to their queues: give a number of queues";
+    if (count_max != 0 && count_max >= topic->queue_count)
+        return "a topic that has grown has more queues than before";
+    if (topic->retention_ms != 0 && topic->retention_ms < META_RETENTION_MS_MIN)
+        return "a retention is one minute or more";
+    return NULL;
+}
+
+const char *growth_check_layout(
+    const struct meta_topic *topic, const struct meta_instance *instance)
+{
+    uint32_t shard_count = instance != NULL ? instance->shard_count : SHARDS_PER_INSTANCE_MAX;
+    const struct layout layout = layout_of_topic(
+        topic, instance != NULL ? meta_instance_initial_shards(instance) : shard_count);
+    size_t table_count = layout.placed.size_bytes;
+
+    if (layout_shard_end(layout) > shard_count || topic->shard_base >= layout.span)
+        return "a topic's queues are in shards that its instance has";
+    if (topic->grown_ms > INT64_MAX)
+        return "a topic's time of growth is out of range";
+    if (table_count == 0)
+        return NULL;
+    /* A table that is too short would repeat, and the next growth would move those queues. */
+    if (layout.placed_first >= layout.queue_count ||
+        table_count != u64_min(layout.queue_count - layout.placed_first, META_PLACED_QUEUES_MAX))
+        return "a topic's table has one shard for each placed queue";
+    if (topic->type == META_TOPIC_LITE || topic->type == META_TOPIC_PRIORITY)
+        return "a LITE or PRIORITY topic has no placed queues";
+    return NULL;
+}
+
+const char *growth_check_shards(const struct meta_instance *instance)
+{
+    if (instance->initial_shard_count != 0 &&
+        (instance->initial_shard_count >= instance->shard_count ||
+            instance->shard_count > SHARDS_PER_INSTANCE_MAX))
+        return "an instance that has grown has more shards than before, and at most 256";
+    return instance->grown_ms > INT64_MAX ? "an instance's time of growth is out of range" : NULL;
 }

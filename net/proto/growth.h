@@ -43,3 +43,12 @@ bool growth_type_can_grow(uint8_t type);
 bool growth_has_consent(const struct meta_topic *topic, const struct meta_instance *instance);
 /* Returns true if TOPIC_OPEN would offer producers more queues than they have now. */
 bool growth_can_open(const struct meta_topic *topic, const struct meta_instance *instance);
+
+/* Checks a topic's fields of FORMAT_GROWTH, except the layout. Returns NULL or the broken rule. */
+const char *growth_check_topic(const struct meta_topic *topic);
+
+/* These two check fields that no user sets, in rows from a backup or a storage node. `instance` is
+ * the topic's and is valid, or is NULL if it is not known. */
+const char *growth_check_layout(
+    const struct meta_topic *topic, const struct meta_instance *instance);
+const char *growth_check_shards(const struct meta_instance *instance);

@@ -2,7 +2,6 @@
 #include "meta/state/rules/row_rule.h"
 
 #include "net/proto/growth.h"
-#include "net/proto/layout.h"
 
 #define ATTEMPTS_MAX    1000u
 #define RENEW_MS_MAX    (12ull * 3600 * 1000)
@@ -40,53 +39,6 @@ const char *row_rule_write_queues(const struct meta_topic *topic)
     return NULL;
 }
 
-const char *row_rule_growth(const struct meta_topic *topic)
-{
-    uint32_t count_max = u32_max(u32_max(topic->initial_queue_count, topic->asked_queue_count),
-        u32_max(topic->open_queue_count, topic->classic_queue_count));
-
-    if (topic->growth == META_GROWTH_AUTO && !growth_type_can_grow(topic->type))
-        return "a FIFO, LITE or PRIORITY topic cannot grow by itself, because its messages are "
-               "tied "
-               "to their queues: give a number of queues";
-    if (count_max != 0 && count_max >= topic->queue_count)
-        return "a topic that has grown has more queues than before";
-    if (topic->retention_ms != 0 && topic->retention_ms < META_RETENTION_MS_MIN)
-        return "a retention is one minute or more";
-    return NULL;
-}
-
-const char *row_rule_layout(const struct meta_topic *topic, const struct meta_instance *instance)
-{
-    uint32_t shard_count = instance != NULL ? instance->shard_count : SHARDS_PER_INSTANCE_MAX;
-    const struct layout layout = layout_of_topic(
-        topic, instance != NULL ? meta_instance_initial_shards(instance) : shard_count);
-    size_t table_count = layout.placed.size_bytes;
-
-    if (layout_shard_end(layout) > shard_count || topic->shard_base >= layout.span)
-        return "a topic's queues are in shards that its instance has";
-    if (topic->grown_ms > INT64_MAX)
-        return "a topic's time of growth is out of range";
-    if (table_count == 0)
-        return NULL;
-    /* A table that is too short would repeat, and the next growth would move those queues. */
-    if (layout.placed_first >= layout.queue_count ||
-        table_count != u64_min(layout.queue_count - layout.placed_first, META_PLACED_QUEUES_MAX))
-        return "a topic's table has one shard for each placed queue";
-    if (topic->type == META_TOPIC_LITE || topic->type == META_TOPIC_PRIORITY)
-        return "a LITE or PRIORITY topic has no placed queues";
-    return NULL;
-}
-
-const char *row_rule_shards(const struct meta_instance *instance)
-{
-    if (instance->initial_shard_count != 0 &&
-        (instance->initial_shard_count >= instance->shard_count ||
-            instance->shard_count > SHARDS_PER_INSTANCE_MAX))
-        return "an instance that has grown has more shards than before, and at most 256";
-    return instance->grown_ms > INT64_MAX ? "an instance's time of growth is out of range" : NULL;
-}
-
 const char *row_rule_topic(const struct meta_topic *topic)
 {
     if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_MIXED)
@@ -99,8 +51,8 @@ const char *row_rule_topic(const struct meta_topic *topic)
         return "a topic's message groups lie in no more queues than it has";
     if (row_rule_write_queues(topic) != NULL)
         return row_rule_write_queues(topic);
-    if (row_rule_growth(topic) != NULL)
-        return row_rule_growth(topic);
+    if (growth_check_topic(topic) != NULL)
+        return growth_check_topic(topic);
     if ((topic->mirror == META_MIRROR_NONE) != (topic->mirror_source.size_bytes == 0) ||
         (topic->mirror == META_MIRROR_NONE && topic->mirror_queues.size_bytes > 0))
         return "a mirrored topic names its source, and no other topic does";

@@ -15,10 +15,3 @@ const char *row_rule_topic(const struct meta_topic *topic);
 const char *row_rule_lite_ttl(const struct meta_topic *topic);     /* a part of the one before */
 const char *row_rule_write_queues(const struct meta_topic *topic); /* another part of it */
 const char *row_rule_group(const struct meta_group *group);
-/* The part of row_rule_topic() for the fields of FORMAT_GROWTH, except the layout. */
-const char *row_rule_growth(const struct meta_topic *topic);
-
-/* These two check fields that no user sets, in rows from a backup or a storage node. `instance` is
- * the topic's and is valid, or is NULL if it is not known. */
-const char *row_rule_layout(const struct meta_topic *topic, const struct meta_instance *instance);
-const char *row_rule_shards(const struct meta_instance *instance);

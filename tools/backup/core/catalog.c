@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "meta/state/rules/row_rule.h"
+#include "net/proto/growth.h"
 #include "net/proto/ids_codec.h"
 
 #define MAGIC         0x4b514d54u
@@ -97,7 +97,7 @@ static bool instance_fits(const struct meta_instance *instance)
 {
     return instance->shard_count > 0 && instance->shard_count <= SHARDS_PER_INSTANCE_MAX &&
            instance->replicas > 0 && instance->retention_ms <= INT64_MAX &&
-           row_rule_shards(instance) == NULL && instance->name.size_bytes > 0 &&
+           growth_check_shards(instance) == NULL && instance->name.size_bytes > 0 &&
            memchr(instance->name.base, 0, instance->name.size_bytes) == NULL;
 }
 
@@ -108,8 +108,8 @@ static bool member_fits(const struct meta_row *row, const struct meta_instance *
         meta_row_instance(row).value != instance->id.value)
         return false;
     return row->table != META_TABLE_TOPIC ||
-           (row_rule_growth(&row->topic) == NULL && row->topic.retention_ms <= INT64_MAX &&
-               row_rule_layout(&row->topic, instance) == NULL);
+           (growth_check_topic(&row->topic) == NULL && row->topic.retention_ms <= INT64_MAX &&
+               growth_check_layout(&row->topic, instance) == NULL);
 }
 
 static bool rows_fit(const struct catalog *catalog)

@@ -40,7 +40,7 @@ bool core_read_is_young(const struct shard_core *core, const struct shard_queue 
 {
     if (queue == NULL || queue->next_offset == 0)
         return true;
-    /* Otherwise a new group would read only those queues of a new topic that a purge found empty. */
+    /* A purge keeps a queue young, or a new group would read only the queues that were empty. */
     return queue->created_ms + SHARD_YOUNG_MS > core->now_ms &&
            (queue->min_offset == 0 ||
                (queue->lanes == NULL && removal_find(&core->state.removals, queue->topic) != NULL));
