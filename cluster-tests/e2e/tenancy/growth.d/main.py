@@ -215,7 +215,8 @@ def by_itself(case):
         key, secret = case.cluster.keys
         flags = {"endpoint": case.cluster.address(), "access-key": key, "secret-key": secret, "topic": case.name, "mode": "producer",
                  "connections": 1, "inflight": 1024, "rate": RATE, "size": 100, "warmup": "0s", "seconds": f"{LOAD_SECONDS}s"}
-        result = json.loads(subprocess.check_output([TIDECTL.with_name("tidebench"), *(f"--{name}={value}" for name, value in flags.items())]))
+        words = [f"--{name}={value}" for name, value in flags.items()]
+        result = json.loads(subprocess.check_output([TIDECTL.with_name("tidebench"), *words]))
         assert result["failed"] == 0, result
         return result["messages"]
 
