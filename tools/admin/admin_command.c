@@ -12,6 +12,13 @@ void admin_command_name(const struct admin_command *command, char *out)
         command->verb[0] != 0 ? " " : "", command->verb);
 }
 
+/* A text flag may take a number or a word, such as "auto". */
+static bool is_zero(const struct admin_args *args, const struct admin_flag *flag)
+{
+    return flag->kind == ADMIN_FLAG_TEXT ? strcmp(admin_args_text(args, flag->name, ""), "0") == 0
+                                         : admin_args_number(args, flag->name, 0) == 0;
+}
+
 /* Precondition: the flag is given. */
 static int flag_check(
     struct admin *admin, const struct admin_args *args, const struct admin_flag *flag)
@@ -19,7 +26,7 @@ static int flag_check(
     char what[ADMIN_COMMAND_NAME_BYTES];
 
     (void)text_format(what, sizeof(what), "--%s", flag->name);
-    if (flag->is_positive && admin_args_number(args, flag->name, 0) == 0)
+    if (flag->is_positive && is_zero(args, flag))
         return admin_fail(admin, ADMIN_USAGE, what, "-h lists the flags", "the value cannot be 0");
     if (flag->needs != NULL && !admin_args_has(args, flag->needs))
         return admin_fail(admin, ADMIN_USAGE, what, "-h lists the flags",
