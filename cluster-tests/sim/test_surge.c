@@ -29,7 +29,7 @@ static struct {
     bool is_received[MESSAGES_MAX];
 } load;
 
-/* What the rows say. */
+/* These values are read from the metadata. */
 static struct {
     struct pool_names desired;
     uint32_t wanted_count, scale_in_count, shard_count;
@@ -49,7 +49,7 @@ static void produce(struct sim_program *program)
 
         if (load.sends_a_second == 0)
             due_us = now_us + 100000;
-        if (due_us > now_us) {
+        if (load.sends_a_second == 0 || due_us > now_us) {
             sim_program_sleep(program, (due_us - now_us) / 1000 + 1);
             continue;
         }
