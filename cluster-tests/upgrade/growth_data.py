@@ -58,6 +58,8 @@ def create(opened: cluster.Cluster, *instance_flags: str) -> list[str]:
     opened.do("topic", "create", "placed", "--queues", "3", *HERE)
     opened.do("topic", "create", "early", "--queues", "4", *HERE)
     opened.do("group", "create", "elder", *HERE)
+    # A group that has never read a topic would skip its messages once the fixture is an hour old.
+    opened.receive(opened.client(INSTANCE, *keys), "placed", "elder", 1, "--wait", "2s")
     opened.do("message", "send", "placed", "before", "--count", "6", "--client", opened.client(INSTANCE, *keys))
     return keys
 
