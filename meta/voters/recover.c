@@ -2,7 +2,7 @@
 #include "meta/voters/recover.h"
 
 #include "base/assert.h"
-#include "meta/state/salvage.h"
+#include "meta/state/salvage/salvage.h"
 
 static void refuse(struct rpc_request *request, enum status status, const char *sentence)
 {

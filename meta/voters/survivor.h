@@ -11,7 +11,7 @@
 #pragma once
 
 #include "meta/security/seal_keeper.h"
-#include "meta/state/salvage.h"
+#include "meta/state/salvage/salvage.h"
 #include "meta/voters/roll_call.h"
 
 struct survivor_return { /* of a voter that was shut out */

@@ -1,7 +1,7 @@
 /* A stale state is brought up to what the storage nodes hold. The state has one shard with a sealed
  * segment 1 of five blocks and an open segment 2, both of epoch 1, on three of four nodes. */
 #include "base/text.h"
-#include "meta/state/salvage.h"
+#include "meta/state/salvage/salvage.h"
 #include "meta/state/store/store_instance.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"

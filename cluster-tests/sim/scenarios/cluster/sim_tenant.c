@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_caller.h"
-#include "meta/state/salvage.h"
+#include "meta/state/salvage/salvage.h"
 #include "net/proto/layout.h"
 
 #define MS             UINT64_C(1000000)

@@ -1,7 +1,7 @@
 /* Brings a stale state up to what the storage nodes hold, for `tidectl meta recover`. Segments,
  * topics, groups and growth that the state has forgotten come back. Everything else that was
- * forgotten is reported as gone. salvage_shard.c rebuilds the segments, growth/salvage_growth.c
- * finds the added shards, and salvage.c does the rest. */
+ * forgotten is reported as gone. salvage_shard.c rebuilds the segments, salvage_growth.c finds the
+ * added shards, salvage_table.c restores the tenants' rows, and salvage.c does the rest. */
 #pragma once
 
 #include "meta/state/store/store.h"
@@ -70,10 +70,20 @@ void salvage_deinit(struct salvage *salvage);
 
 /* ---- between the files ----------------------------------------------------------------------- */
 
+static inline int salvage_compare(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
 PRINTF_LIKE(4, 5)
 void salvage_say(struct salvage *salvage, enum witness_item_kind kind, const char *subject,
     const char *format, ...);
 MUST_USE enum status salvage_put(struct salvage *salvage, const struct meta_row *row);
+/* Raises a counter of ids to SALVAGE_MARGIN beyond its own value and `known`. */
+MUST_USE enum status salvage_counter_raise(
+    struct salvage *salvage, const char *name, uint64_t known);
+/* `table` is an index into witness_noted_tables. */
+MUST_USE enum status salvage_table(struct salvage *salvage, uint32_t table);
 bool salvage_has_answered(const struct salvage *salvage, struct uuid node);
 MUST_USE enum status salvage_note_replica(struct salvage *salvage, struct uuid node);
 /* Rewrites the shard's segments, and its trim, epoch and next number. `copies` are the shard's. */

@@ -5,7 +5,7 @@
  * the next owner then fences and seals it as after any failover. */
 #include "base/assert.h"
 #include "base/bug.h"
-#include "meta/state/salvage.h"
+#include "meta/state/salvage/salvage.h"
 
 #define NOT_SEALED UINT64_MAX
 

@@ -1,4 +1,4 @@
-/* Gives each instance the shards that the forgotten commands added to it (meta/state/salvage.h).
+/* Gives each instance the shards that the forgotten commands added to it (meta/state/salvage/salvage.h).
  *
  * A *claim* says that an instance has a shard of some number, and may name its id. Claims come from
  * the storage nodes, from the rows that are restored, and from the state's own newest shards. Those
@@ -15,7 +15,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/state/fsm_call.h"
-#include "meta/state/salvage.h"
+#include "meta/state/salvage/salvage.h"
 #include "net/proto/layout.h"
 
 enum source { FROM_WITNESS, FROM_STATE, FROM_ROW }; /* the most trusted first */
