@@ -20,7 +20,7 @@ struct closed_topic {
     struct instance_id instance;
     uint32_t queue_count;
     bool is_barred;   /* it cannot open until its row or its instance's row changes */
-    uint64_t index;   /* a node that has applied this has the layout; 0: not chosen yet */
+    uint64_t index;   /* a log index that includes the new layout, or 0 until one is chosen */
     uint64_t open_ms; /* the end of the wait; 0: the wait has not begun */
     UT_hash_handle hh;
 };
@@ -33,7 +33,7 @@ struct opener {
     struct env_timer timer;
     uint32_t command_count; /* in flight */
 
-    uint64_t term; /* in which the topics were read; 0: they were not */
+    uint64_t term; /* the term in which the topics were last read, or 0 */
     struct closed_topic *topics;
 };
 

@@ -23,7 +23,7 @@
     X(PULLED, "pulled", "a consumer has pulled from it by offset")                                 \
     X(FIXED, "fixed", "its number of queues is fixed")
 
-/* What keeps a topic from growing. */
+/* The rules that can forbid the automatic growth of a topic. */
 enum growth_bar {
     GROWTH_FREE,
 #define GROWTH_ENUM(NAME, name, text) GROWTH_BAR_##NAME,

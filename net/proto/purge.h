@@ -22,7 +22,7 @@ struct purge_counts {
     uint64_t removed_count;
     uint64_t newer_count; /* messages that stay in the queues */
 
-    /* What is spared. */
+    /* The following fields count what the purge keeps. */
     uint64_t delivery_count; /* unacknowledged deliveries of removed messages, in all groups */
     uint64_t timer_count, transaction_count;
 };

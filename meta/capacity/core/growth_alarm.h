@@ -5,10 +5,10 @@
 
 #define GROWTH_ALARMS_MAX 32u
 
-/* What holds a topic back. The numbers are sent. */
+/* The reasons why a topic may not grow. Their numbers are part of the wire format. */
 enum growth_hold {
     GROWTH_HOLD_NONE,
-    GROWTH_HOLD_BAR,     /* growth_bar_of() tells which */
+    GROWTH_HOLD_BAR,     /* growth_bar_of() returns the rule that forbids it */
     GROWTH_HOLD_CONSENT, /* its load comes from classic producers */
     GROWTH_HOLD_PINNED,  /* its load comes from messages that cannot change their queue */
     GROWTH_HOLD_MAX_SHARDS,

@@ -1,5 +1,6 @@
 /* See growth_plan.h. Each of the three causes of growth sets a limit for the expected load of a
- * shard. If one is above it, its topics grow, the largest first, until it is well below. */
+ * shard. If a shard exceeds a limit, its topics grow, the largest first, until its load is well
+ * below that limit. */
 #include "meta/capacity/core/growth_plan.h"
 
 #include <stdlib.h>

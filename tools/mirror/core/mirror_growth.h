@@ -7,7 +7,7 @@
 
 void mirror_growth_take(struct meta_topic *copy, const struct meta_topic *source);
 /* A copy may know more than its source: the uses by its own consumers, and the initial queues of a
- * source that is too old to record them. That is no difference. */
+ * source that is too old to record them. The comparison ignores these. */
 bool mirror_growth_differs(const struct meta_topic *copy, const struct meta_topic *source);
 /* Turns a source's row into what a target before format 19 can store. The queues of classic
  * producers become the write queues, so that a selector keeps its queue after a switch. Returns

@@ -63,6 +63,6 @@ MUST_USE enum status core_read_pull(struct shard_core *core, struct pull_work *w
 /* Fills op->messages; blocks are closed by now. */
 MUST_USE enum status core_read_pull_answer(struct pull_work *work);
 
-/* Returns true if nothing was trimmed from the queue yet, and its first message is recent or still
- * to come. `queue` may be NULL. */
+/* Returns true if the queue's first message is recent or still to come, and the instance's
+ * retention has removed nothing from it. `queue` may be NULL. */
 bool core_read_is_young(const struct shard_core *core, const struct shard_queue *queue);
