@@ -29,6 +29,8 @@ static struct {
     bool is_received[MESSAGES_MAX];
 } load;
 
+static uint32_t segment_kib = 65536;
+
 /* These values are read from the metadata. */
 static struct {
     struct pool_names desired;
@@ -184,7 +186,7 @@ static void begin(uint32_t node_tps, uint32_t queue_count)
         .queues = queue_count,
         .groups = 1,
         .attempts = 16,
-        .segment_kib = 65536,
+        .segment_kib = segment_kib,
         .checkpoint_kib = 1024,
         .cache_kib = 16384,
         .volume_kib = 4096,
@@ -251,6 +253,21 @@ Test(surge, from_idle_to_twelve_nodes_and_back)
     cr_expect_geq(run_s(30), 12);
     cr_expect_geq(load.sent_count + load.received_count - before, 30 * 295);
     cr_expect_eq(seen.shard_count, 16);
+    end();
+}
+
+/* With these segments a shard holds about 50 MiB, which is less than its retention needs. */
+Test(surge, bytes_alone_add_shards_but_no_nodes)
+{
+    segment_kib = 1;
+    begin(1000 * NODE_TPS, 0);
+    load.sends_a_second = 15;
+    run_s(1200);
+    cr_assert_eq(seen.shard_count, 4, "the forecast has too few samples for a decision");
+    WITHIN_S(1200, seen.open_count > 8);
+    cr_expect_gt(seen.shard_count, 4);
+    run_s(60);
+    cr_expect_eq(running_count(), 1);
     end();
 }
 
