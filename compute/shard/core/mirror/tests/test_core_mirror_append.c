@@ -1,5 +1,6 @@
 /* Goal: an append stores each message once, at the source's offset and in one block with its
  * cursor, or changes nothing. Method: a core with its log in memory. */
+#include "compute/shard/core/admin/core_purge.h"
 #include "compute/shard/core/mirror/tests/mirror_harness.h"
 #include "net/proto/search.h"
 
@@ -257,4 +258,31 @@ Test(core_mirror_append, retries_reach_consumers_of_both_protocols)
     cr_assert_eq(append(43, 43, "d"), STATUS_OK);
     cr_expect_str_eq(classic_pull(&test, topic_retry(GROUP), 43), "d");
     cr_expect(test.first_classic.origin.value == 7 && test.first_classic.reconsume_count == 3);
+}
+
+/* Runs one pass of a topic's own retention, for which every message is old. */
+static const struct shard_queue *expire_all(void)
+{
+    struct shard_waiter wait = { .load_position = SHARD_NO_POSITION };
+
+    classic_wait(&test, 1000);
+    struct purge_pass pass = core_purge_begin(core, PURGE_EXPIRY,
+        (struct purge_request){
+            .topic = TOPIC, .before_ms = test.harness.now_ms, .spares_copies = 1 });
+    cr_assert_eq(core_purge_step(core, &pass, &wait), STATUS_OK);
+    return shard_state_queue(&core->state, TOPIC, 0);
+}
+
+/* The source may hold the message at a group's position as an unacknowledged delivery. */
+Test(core_mirror_append, a_copy_expires_only_when_every_group_has_passed_it)
+{
+    cr_assert_eq(append(NEW, 100, "abc"), STATUS_OK);
+    cr_assert_eq(position_ask(101, false).offset, 101);
+    cr_expect_eq(expire_all()->min_offset, 101);
+    classic_fail_over(&test);
+    const struct shard_queue *queue = expire_all();
+    cr_expect_eq(queue->min_offset, 101);
+    cr_expect_eq(core_purge_oldest_ms(queue), UINT64_MAX, "the shard would never sleep");
+    cr_assert_eq(position_ask(103, false).offset, 103);
+    cr_expect_eq(expire_all()->min_offset, 103);
 }
