@@ -1,7 +1,8 @@
 /* `tidectl meta recover` at the voter whose state is kept. The voter adds to its state what the
- * storage nodes hold (state/salvage/salvage.h), and begins a new era with it (raft/raft_era.c). This is the
- * only change of the state that is no entry of the log: the other voters get it as a snapshot.
- * `tidectl meta recover-quorum` does the same, and also shuts out those voters (survivor.h). */
+ * storage nodes hold (state/salvage/salvage.h), and begins a new era with it (raft/raft_era.c).
+ * This is the only change of the state that is no entry of the log: the other voters get it as
+ * a snapshot. `tidectl meta recover-quorum` does the same, and also shuts out those voters
+ * (survivor.h). */
 #pragma once
 
 #include "meta/events_service.h"

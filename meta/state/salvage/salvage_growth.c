@@ -1,4 +1,5 @@
-/* Gives each instance the shards that the forgotten commands added to it (meta/state/salvage/salvage.h).
+/* Gives each instance the shards that the forgotten commands added to it
+ * (meta/state/salvage/salvage.h).
  *
  * A *claim* says that an instance has a shard of some number, and may name its id. Claims come from
  * the storage nodes, from the rows that are restored, and from the state's own newest shards. Those
