@@ -89,15 +89,22 @@ void sim_retention_goes(struct sim_retention *retention)
             "%llu copies of messages are there long after the retention", (unsigned long long)left);
 }
 
-static void hold_all(struct sim_world *world, bool is_held)
+/* A wiped node stays held only if it was held before: the operator replaces no held node. */
+static void cut_power(struct sim_retention *retention, uint64_t ms)
 {
+    struct sim_world *world = retention->world;
+    bool stays_held[SIM_NODES_OF_CLUSTER] = { false };
+
     for (uint32_t i = 0; i < world->count; i++) {
         struct sim_node *node = &world->nodes[i];
 
-        node->is_held = is_held || node->has_other_disk;
-        if (is_held)
-            sim_world_stop(node, true);
+        stays_held[i] = node->is_held && node->has_other_disk;
+        node->is_held = true;
+        sim_world_stop(node, true);
     }
+    wait_ms(retention, ms);
+    for (uint32_t i = 0; i < world->count; i++)
+        world->nodes[i].is_held = stays_held[i];
 }
 
 /* In the history from `from` on, of the values from `first` on: answered OK, and no auditor got
@@ -141,9 +148,7 @@ void sim_retention_stays(struct sim_retention *retention)
     retention->world->is_pause = retention->world->options.sleep_ms != 0;
     wait_ms(retention, ANSWERED_MS + retention->world->options.sleep_ms);
     retention->world->is_pause = false;
-    hold_all(retention->world, true);
-    wait_ms(retention, 3 * retention->world->options.retention_s * 1000);
-    hold_all(retention->world, false);
+    cut_power(retention, 3 * retention->world->options.retention_s * 1000);
     sim_client_audit(clients, true);
     wait_ms(retention, READ_MS);
     missing = count_missing(clients, from, first, &has_uncertain);
