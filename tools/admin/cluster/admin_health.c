@@ -42,6 +42,9 @@ static bool look(struct admin_meta *meta, struct health_facts *facts, struct hea
 {
     health_gather(meta, facts);
     health_judge(facts, out);
+    /* The client gives up before the timeout if its next retry would come too late. */
+    if (!facts->has_leader && meta->admin->timeout_ms < HEALTH_LEADER_MS)
+        return false;
     return !admin_limit_is_over(meta->admin);
 }
 

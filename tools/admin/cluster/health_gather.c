@@ -14,7 +14,6 @@
 #include "tools/admin/cluster/health_mirrors.h"
 #include "tools/admin/cluster/lost_blocks.h"
 
-#define LEADER_MS        4000u /* an election fits */
 #define NODE_MS          2000u
 #define LOST_MS          500u /* for a node that the leader has given up: it is usually down */
 #define LOST_COMPUTE_MAX 4u   /* of them are asked */
@@ -386,7 +385,7 @@ void health_gather(struct admin_meta *meta, struct health_facts *out)
     struct admin_answer barrier;
 
     *out = (struct health_facts){ .is_dev = is_dev(meta), .refusal = "" };
-    admin_meta_call(meta, META_BARRIER, BYTES_NONE, after_ms(meta, LEADER_MS), &barrier);
+    admin_meta_call(meta, META_BARRIER, BYTES_NONE, after_ms(meta, HEALTH_LEADER_MS), &barrier);
     out->has_leader = barrier.status == STATUS_OK &&
                       admin_meta_view(meta, admin_deadline_ns(meta->admin)) == STATUS_OK;
     if (!out->has_leader) {
