@@ -42,7 +42,8 @@ static void on_released(struct log_command *op)
     shard->cold.is_due = true;
 }
 
-/* A disk that is full of waiting messages gains nothing from a carry, and would ask for ever. */
+/* Rewrites waiting messages at the end of the log, so that their old segments can leave the disks.
+ * The rate is limited, because a disk that holds only such messages would request this endlessly. */
 static void carry(struct shard *shard, uint64_t lowest)
 {
     struct shard_cold *cold = &shard->cold;

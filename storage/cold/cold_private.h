@@ -1,4 +1,4 @@
-/* What the files of storage/cold/ share. After cold_close(), callbacks touch neither the store nor
+/* The internal state of storage/cold/. After cold_close(), callbacks touch neither the store nor
  * the metadata client, and leave their memory to cold_destroy(). */
 #pragma once
 

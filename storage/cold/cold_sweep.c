@@ -47,6 +47,7 @@ static void lane_end(struct cold *cold)
 {
     struct cold_sweep *sweep = cold->sweep;
 
+    ASSERT(sweep->busy_count > 0 && sweep->busy_count <= LANES);
     if (--sweep->busy_count > 0)
         return;
     sweep->ended_ms = env_now_ms(cold->env);
@@ -85,6 +86,7 @@ static void on_marker(struct cold_task *task)
         lane_abort(task);
         return;
     }
+    ASSERT(sweep->busy_count == 1 && sweep->next_key == 0);
     sweep->busy_count = LANES;
     for (uint32_t i = 0; i < LANES; i++)
         lane_step(&sweep->lanes[i]);
@@ -103,6 +105,8 @@ static void plan(struct cold *cold, const uint8_t *verdicts)
         bool condemns = is_first && key.kind != COLD_CONDEMNED;
 
         name += !is_same(&key.name, &sweep->names[name]);
+        /* The verdict about another upload must never delete this object. */
+        ASSERT(name < sweep->name_count && is_same(&key.name, &sweep->names[name]));
         if (verdicts[name] != UPLOAD_OBSOLETE) {
             /* A copy of the cluster may have condemned it. That must not use up its grace. */
             sweep->is_deletion[count] = true;
@@ -193,6 +197,7 @@ static void list(struct cold *cold)
 {
     struct cold_task *task = &cold->sweep->lanes[0];
 
+    ASSERT(cold->sweep->busy_count == 0);
     cold->sweep->busy_count = 1;
     task->call = (struct s3_call){ .method = S3_LIST };
     cold_layout_cluster_key(cold->cluster, task->call.key);

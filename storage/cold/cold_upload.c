@@ -115,6 +115,8 @@ static void on_committed(struct meta_client_call *call)
 
 static void commit(struct cold_upload *job)
 {
+    /* The commit allows every replica to drop the blocks, so all of them must be uploaded. */
+    ASSERT(job->next_index == job->verify.upload.length && job->object == NULL);
     job->commit = (struct meta_client_call){
         .command = { .type = META_SEGMENT_UPLOADED,
             .generation = job->generation,
@@ -252,6 +254,7 @@ static void read_blocks(struct cold_upload *job)
     const struct cold *cold = job->verify.task.cold;
     struct storage_read_many_request *request = &job->read.request;
 
+    ASSERT(job->next_index < job->verify.upload.length);
     request->bytes_max =
         (uint32_t)u64_min(cold->config->bucket_object_bytes - job->object_bytes, MIB(1));
     request->count =
@@ -271,6 +274,7 @@ static void begin(struct cold *cold, struct segment *segment)
         .first = (uint32_t)segment->first,
         .length = (uint32_t)segment->sealed_length };
 
+    ASSERT(!segment->cold.plan.is_busy && cold_upload_is_due(segment));
     while (upload.id == 0)
         env_secret(cold->env, &upload.id, sizeof(upload.id));
     job->verify =

@@ -45,8 +45,8 @@
  *   SKIP     segment, first u64, length u64: the copy goes on at `length`. What it leaves out was
  *            trimmed (below `first`), or given up as lost
  * From format 20 on:
- *   LOCATOR  segment, struct upload: where the bucket has its blocks. A TRIM or a SKIP to its end
- *            then drops them here. Each TABLE has the locators behind it, in its commit */
+ *   LOCATOR  segment, struct upload: names the segment's objects. A later TRIM or SKIP drops only
+ *            the local blocks. The commit of a TABLE repeats all locators after the TABLE */
 #pragma once
 
 #include "base/reader.h"

@@ -54,7 +54,7 @@ enum replica_verdict {
     REPLICA_MOVE,
     REPLICA_WAIT,      /* its destination is busy */
     REPLICA_NO_PLACE,  /* it should move, and no node can take it */
-    REPLICA_NO_SOURCE, /* it should move, and neither a replica nor the bucket can give it */
+    REPLICA_NO_SOURCE, /* a move is due, but no replica and no bucket has the blocks */
 };
 
 struct replica_step {

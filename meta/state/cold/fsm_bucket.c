@@ -1,4 +1,4 @@
-/* The cluster's bucket: setting it, detaching it, and deciding which of its objects are obsolete.
+/* Applies the commands that set and detach the bucket, and decides which objects are obsolete.
  *
  *   none -> set -> detaching -> none
  *            ^________|  BUCKET_SET cancels a detach */

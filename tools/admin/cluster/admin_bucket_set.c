@@ -1,5 +1,5 @@
 /* `bucket set`. Every storage node probes the bucket, one of them writes the owner marker, and then
- * the metadata takes the settings. If it is interrupted, running it again completes it. */
+ * the metadata service stores the settings. An interrupted command can be repeated safely. */
 #include <unistd.h>
 
 #include "base/text.h"

@@ -1,4 +1,4 @@
-/* What the cluster and its bucket must reach after the faults. See sim_cold.h. */
+/* Checks the final state of the cluster and its bucket, after the faults. See sim_cold.h. */
 #include <inttypes.h>
 
 #include "base/text.h"

@@ -1,4 +1,4 @@
-/* What the faults (sim_cold.c) and the final checks (sim_cold_end.c) share. */
+/* The shared state of the faults (sim_cold.c) and the final checks (sim_cold_end.c). */
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_program.h"
