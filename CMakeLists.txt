@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.22)
 project(tidemq VERSION 0.20.0 LANGUAGES C)
 
 # Options. TIDE_SANITIZE: "", address (with undefined), thread. TIDE_FUZZ wants clang.
@@ -6,7 +6,8 @@ set(TIDE_SANITIZE "" CACHE STRING "address or thread; empty for none")
 option(TIDE_FUZZ "build the libFuzzer targets" OFF)
 option(TIDE_BUGS "planted bugs can be switched on in simulation; never for a release" OFF)
 option(TIDE_NEXT_VERSION "a made-up next version, to test upgrades; never for a release" OFF)
-option(TIDE_QUICK "the short first build of tools/run: no tests, and less optimization outside the data path" OFF)
+option(TIDE_QUICK "the short first build of tools/run: less optimization, and no debug information" OFF)
+option(TIDE_TESTS "build the unit tests, which need Criterion" ON)
 # A new compiler's warnings must not stop a user's build. tools/test turns this on, and so do the options that only tests use.
 set(only_for_tests OFF)
 if(TIDE_SANITIZE OR TIDE_FUZZ OR TIDE_BUGS OR TIDE_NEXT_VERSION)
@@ -27,8 +28,8 @@ endif()
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON)
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g")
-if(TIDE_QUICK) # Line numbers are enough for a back trace.
-    set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1 -pipe")
+if(TIDE_QUICK) # tools/cmake/quick.cmake optimizes the data path.
+    set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O0 -pipe")
 endif()
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON) # for tools/lint/analyze, and for editors
@@ -44,13 +45,7 @@ foreach(floor base net meta storage compute tools cluster-tests)
     endif()
 endforeach()
 
-# These libraries are a third of the code, and no node runs them for each message.
-if(TIDE_QUICK)
-    foreach(library tide_admin tide_mirror tide_backup tide_dev tide_api tide_ctl tide_meta tide_console tide_api_json tide_billing)
-        target_compile_options(${library} PRIVATE -Og)
-    endforeach()
-endif()
-
+include(quick)
 include(profile)
 include(install)
 
