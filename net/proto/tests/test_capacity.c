@@ -1,4 +1,4 @@
-/* Goal: traffic is counted by the published rules; T1 to T13 are the vectors of
+/* Goal: traffic is counted by the published rules; T1 to T13 check those of
  * docs/operating/quotas.md (T11 is the throttle's). And the largest instance row fits where rows
  * go. */
 #include <criterion/criterion.h>

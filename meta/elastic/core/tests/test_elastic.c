@@ -1,5 +1,5 @@
 /* Goal: the published rules of elasticity hold exactly, and ours where those are silent. Method:
- * the core alone, second by second. E1 to E17 are the vectors of docs/operating/quotas.md. */
+ * the core alone, second by second. E1 to E17 check the rules of docs/operating/quotas.md. */
 #include "meta/elastic/core/elastic.h"
 
 #include <criterion/criterion.h>
