@@ -26,6 +26,9 @@ alone() { # script|e2e argument...: no other script runs at the same time
     is_wanted "$2" "${3##*/}" || return 0
     lanes_end; "$@"; lanes_end
 }
+short_form() { # script|e2e argument...: a nightly run has the long form, which repeats all its checks
+    { $nightly && [ ${#named[@]} -eq 0 ]; } || "$@"
+}
 e2e_scripts() {
     local tier=e2e name full=() languages=() classic=() fixtures=(--sample "$seed")
     $short && languages=(java node) classic=(4.9.8 sync batch ordered delay_levels transactions lite_pull rebalance retries tag_filter tls)
@@ -70,7 +73,7 @@ e2e_scripts() {
     e2e ci faults/two-copies-lost
     e2e ci faults/bucket-outage "${full[@]/#/--}"
     e2e ci messages/delay
-    script ci perf-smoke cluster-tests/perf/production --smoke
+    short_form script ci perf-smoke cluster-tests/perf/production --smoke
     e2e full messages/retention "${days[@]}"
     e2e ci faults/storage-catch-up
     e2e ci operations/replace-storage
@@ -89,17 +92,17 @@ e2e_scripts() {
     e2e short operations/secrets
     e2e short tenancy/isolation
     e2e ci tenancy/classic-settings
-    e2e ci tenancy/growth
+    short_form e2e ci tenancy/growth
     e2e short clients/admin-api
     e2e ci clients/mqadmin
-    script ci differential cluster-tests/e2e/differential/run
+    short_form script ci differential cluster-tests/e2e/differential/run
     script nightly differential-live cluster-tests/e2e/differential/run live
     e2e ci clients/failed-calls
     for name in across-protocols addresses broker-settings faults refusals troubles unnoticed operations bad-input; do
         script ci "classic-$name" "cluster-tests/e2e/classic/$name" "${full[@]}"
     done
     script ci mirror-migrate cluster-tests/e2e/mirror/migrate
-    script ci mirror-bad-input cluster-tests/e2e/mirror/bad-input
+    short_form script ci mirror-bad-input cluster-tests/e2e/mirror/bad-input
     script full mirror-bad-input-all cluster-tests/e2e/mirror/bad-input full
     script full mirror-drained cluster-tests/e2e/mirror/drained
     script nightly mirror-drained-4.9.3 cluster-tests/e2e/mirror/drained 4.9.3
@@ -108,8 +111,8 @@ e2e_scripts() {
     script nightly classic-integrations cluster-tests/e2e/classic/integrations
     script nightly mqadmin-4.9.8 cluster-tests/e2e/clients/mqadmin 4.9.8
     script nightly mqadmin-one-node cluster-tests/e2e/clients/mqadmin 5.5.1 1
-    script ci mirror-standby cluster-tests/e2e/mirror/standby
-    script ci mirror-standby-replicated cluster-tests/e2e/mirror/standby replicated
+    short_form script ci mirror-standby cluster-tests/e2e/mirror/standby
+    short_form script ci mirror-standby-replicated cluster-tests/e2e/mirror/standby replicated
     script ci mirror-standby-growth cluster-tests/e2e/mirror/standby growth
     script nightly mirror-standby-replicated-full cluster-tests/e2e/mirror/standby replicated full
     script full mirror-target cluster-tests/e2e/mirror/target
@@ -130,7 +133,7 @@ e2e_scripts() {
     e2e nightly faults/bucket-damage
     script nightly bucket-replaced cluster-tests/e2e/faults/bucket-damage --other-bucket
     e2e ci operations/console
-    e2e ci operations/console-pages
+    short_form e2e ci operations/console-pages
     script full console-pages-all cluster-tests/e2e/operations/console-pages full
     alone e2e full operations/console-scale # It prints times.
     alone script full console-instances cluster-tests/e2e/operations/console-scale instances
@@ -143,7 +146,7 @@ e2e_scripts() {
     alone script nightly perf-mirror cluster-tests/perf/mirror full
     alone script nightly autoscale-timed cluster-tests/e2e/tenancy/autoscale timed
     alone script nightly perf-restart cluster-tests/perf/restart --gb "${TIDE_RESTART_GB:-20}" --judge
-    for name in production sparse timers start size queues backlog turns drain fifo neighbour grown; do
+    for name in production sparse timers start size queues backlog turns drain fifo neighbour grown search; do
         alone script nightly "perf-$name" "cluster-tests/perf/$name" --judge
     done
     alone script nightly perf-bucket cluster-tests/perf/bucket --judge
@@ -156,8 +159,7 @@ e2e_scripts() {
 }
 chaos_scripts() {
     local tier=chaos
-    # The nightly run has done all scenarios before it comes here.
-    { $nightly && [ ${#named[@]} -eq 0 ]; } || script ci chaos cluster-tests/chaos/run --short
+    short_form script ci chaos cluster-tests/chaos/run --short
     e2e ci faults/failover
     script full soak cluster-tests/chaos/soak "${soak[@]}"
     script nightly gaps cluster-tests/chaos/gaps
