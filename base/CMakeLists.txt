@@ -6,8 +6,7 @@ tide_library(tide_env_uv
     SOURCES env_uv/*.c
     USES tide_base PkgConfig::libuv ${CMAKE_DL_LIBS})
 # Only libcurl's headers are used here: env_uv_http.c loads the library for its first request.
-pkg_check_modules(curl_headers REQUIRED libcurl>=7.61)
-target_include_directories(tide_env_uv SYSTEM PRIVATE ${curl_headers_INCLUDE_DIRS})
+target_include_directories(tide_env_uv SYSTEM PRIVATE ${libcurl_INCLUDE_DIRS})
 
 tide_test(base_tests
     SOURCES

@@ -9,7 +9,11 @@
 
 #include "base/assert.h"
 
-_Static_assert(ZSTD_VERSION_NUMBER / 100 == 105, "the static-only functions are those of zstd 1.5");
+_Static_assert(ZSTD_VERSION_NUMBER >= 10404 && ZSTD_VERSION_NUMBER < 10600,
+    "the static-only functions are those of zstd 1.4.4 to 1.5");
+#if ZSTD_VERSION_NUMBER < 10501
+#define ZSTD_ps_enable ZSTD_lcm_huffman
+#endif
 
 #define LEVEL          1
 #define STEP           3 /* bytes passed over after a miss: a quarter faster for 4 % more bytes */

@@ -28,7 +28,6 @@ tide_library(tide_meta
     USES tide_forecast tide_row_rules tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
 # The console. Its page and the chart library become part of the program.
-find_file(TIDE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
 file(GLOB_RECURSE page_files CONFIGURE_DEPENDS RELATIVE "${CMAKE_SOURCE_DIR}/tools/console" "${CMAKE_SOURCE_DIR}/tools/console/*")
 list(FILTER page_files EXCLUDE REGEX "(^|/)[.]|~$")
 set(page_table "#define CONSOLE_FILES(X) X(0, \"/chart.min.js\", \"${TIDE_CHART_JS}\")")

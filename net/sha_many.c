@@ -98,8 +98,8 @@ LANES_INLINE void add(struct sha_many *sha, enum hmac_digest digest, const uint8
     for (unsigned i = 0; i < LANES_BLOCK_WORDS; i++) {
         lanes_bytes little = (lanes_bytes)words[i];
 
-        words[i] = (lanes_word)__builtin_shufflevector(little, little, SWAPPED(0), SWAPPED(4),
-            SWAPPED(8), SWAPPED(12), SWAPPED(16), SWAPPED(20), SWAPPED(24), SWAPPED(28));
+        words[i] = (lanes_word)LANES_SHUFFLE(little, little, SWAPPED(0), SWAPPED(4), SWAPPED(8),
+            SWAPPED(12), SWAPPED(16), SWAPPED(20), SWAPPED(24), SWAPPED(28));
     }
     if (digest == HMAC_SHA1)
         sha1_rounds(sha->state, words);

@@ -5,10 +5,12 @@
  * pipe. When the pipe ends, a timer looks for the exit, which follows at once. */
 #include "base/env_uv/env_uv_child.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -153,6 +155,30 @@ static bool path_beside(const char *name, char out[PATH_MAX])
            access(out, X_OK) == 0;
 }
 
+/* Makes the child close all but its standard streams. Returns 0 or an errno. */
+static int close_other_descriptors(posix_spawn_file_actions_t *files)
+{
+#if __GLIBC_PREREQ(2, 34)
+    return posix_spawn_file_actions_addclosefrom_np(files, STDERR_FILENO + 1);
+#else
+    /* glibc ignores a listed descriptor that is closed before the child starts. */
+    DIR *folder = opendir("/proc/self/fd");
+    const struct dirent *entry;
+    int code = 0;
+
+    if (folder == NULL)
+        return errno;
+    while (code == 0 && (entry = readdir(folder)) != NULL) {
+        long descriptor = strtol(entry->d_name, NULL, 10);
+
+        if (descriptor > STDERR_FILENO)
+            code = posix_spawn_file_actions_addclose(files, (int)descriptor);
+    }
+    (void)closedir(folder);
+    return code;
+#endif
+}
+
 /* Returns 0 or an errno. */
 static int spawn(const struct child *child, int input, int output, pid_t *pid)
 {
@@ -175,7 +201,7 @@ static int spawn(const struct child *child, int input, int output, pid_t *pid)
     if (code == 0) /* what users have typed stays out of the node's log */
         code = posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
     if (code == 0) /* libraries open some descriptors without O_CLOEXEC */
-        code = posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
+        code = close_other_descriptors(&files);
     if (code == 0)
         code = posix_spawnp(pid, path_beside(child->argv[0], path) ? path : child->argv[0], &files,
             &attributes, (char *const *)(uintptr_t)child->argv, no_environment);

@@ -174,6 +174,23 @@ static void transfer_list_headers(struct transfer *transfer)
     mem_free(&backend->uv->mem, lines);
 }
 
+const char *env_uv_http_system_ca(void)
+{
+    static const char *const paths[] = {
+        "/etc/ssl/certs/ca-certificates.crt",                /* Debian and Ubuntu */
+        "/etc/pki/tls/certs/ca-bundle.crt",                  /* RHEL */
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora */
+        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+        "/etc/ssl/cert.pem",
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        if (access(paths[i], F_OK) == 0)
+            return paths[i];
+    }
+    return NULL;
+}
+
 /* Returns false if libcurl refuses an option. */
 static bool transfer_configure(struct transfer *transfer)
 {
@@ -209,6 +226,11 @@ static bool transfer_configure(struct transfer *transfer)
     if (request->ca_file[0] != 0) {
         SET(CURLOPT_CAINFO, request->ca_file);
         SET(CURLOPT_CAPATH, NULL);
+    } else {
+        const char *system_ca = env_uv_http_system_ca();
+
+        if (system_ca != NULL)
+            SET(CURLOPT_CAINFO, system_ca);
     }
 #if CURL_AT_LEAST_VERSION(7, 87, 0)
     /* libcurl would ignore a changed CA file for a day. A build without that cache refuses this. */

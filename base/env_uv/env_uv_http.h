@@ -7,3 +7,7 @@
 void env_uv_http_start(struct env *env);
 /* Ends the thread. Call it before env_uv_destroy(). Precondition: no request is in flight. */
 void env_uv_http_stop(struct env *env);
+
+/* Returns the file with the authorities that this host trusts, or NULL. libcurl's own default is
+ * fixed when it is built, so it does not fit the hosts on which the portable archive runs. */
+const char *env_uv_http_system_ca(void);

@@ -207,13 +207,23 @@ static bool take_regular(struct block_reader *reader, struct bytes name, struct 
            !bytes_equal(name, BYTES_LITERAL("upgrade"));
 }
 
+/* RFC 9113 also forbids white space at either end. Older versions of nghttp2 cannot check that. */
+static bool is_good_value(struct bytes value)
+{
+    if (value.size_bytes == 0)
+        return true;
+    uint8_t first = value.base[0], last = value.base[value.size_bytes - 1];
+    return first != ' ' && first != '\t' && last != ' ' && last != '\t' &&
+           nghttp2_check_header_value(value.base, value.size_bytes) != 0;
+}
+
 /* `is_known`: it comes from a table or was remembered, and was looked at when it was put there. */
 static bool has_good_characters(struct h2_fields *fields, struct h2_header field, bool is_known)
 {
     if (is_known && !fields->has_bad_field)
         return true;
     if (nghttp2_check_header_name(field.name.base, field.name.size_bytes) != 0 &&
-        nghttp2_check_header_value_rfc9113(field.value.base, field.value.size_bytes) != 0)
+        is_good_value(field.value))
         return true;
     fields->has_bad_field = true;
     return false;

@@ -1,6 +1,5 @@
 # The schemas of the client port, as C by protoc-c: target tide_pb. Generated files are included as
 # <apache/rocketmq/v2/service.pb-c.h>, and are not held to our warnings.
-find_program(PROTOC_C protoc-c REQUIRED)
 set(protos google/protobuf/timestamp google/protobuf/duration apache/rocketmq/v2/definition
     apache/rocketmq/v2/service apache/rocketmq/v2/admin grpc/health/v1/health
     grpc/reflection/v1/reflection tide/outline)

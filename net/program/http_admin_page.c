@@ -9,6 +9,10 @@
 #include "base/text.h"
 #include "net/program/http_admin_private.h"
 
+#ifndef MHD_HTTP_CONTENT_TOO_LARGE /* Older versions of libmicrohttpd have another name for it. */
+#define MHD_HTTP_CONTENT_TOO_LARGE MHD_HTTP_PAYLOAD_TOO_LARGE
+#endif
+
 /* Bodies arrive before the login is checked, so those of one port share a budget. Small ones are
  * exempt: uploads that never finish must not keep an operator from changing a topic. */
 #define ADMIN_BODIES_BYTES_MAX (32u << 20)

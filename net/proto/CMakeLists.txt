@@ -7,8 +7,6 @@ tide_library(tide_proto SOURCES block.c storage.c member.c meta.c meta_row.c rec
     USES tide_base)
 
 # The scanner and the parser of SQL92 filters. Generated files are not held to our warnings.
-find_program(RE2C re2c REQUIRED)
-find_program(LEMON lemon REQUIRED)
 set(out "${CMAKE_CURRENT_BINARY_DIR}/generated")
 file(MAKE_DIRECTORY "${out}")
 add_custom_command(OUTPUT "${out}/filter_grammar.c" BYPRODUCTS "${out}/filter_grammar.h"

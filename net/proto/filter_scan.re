@@ -19,7 +19,7 @@ int filter_scan(struct filter_build *build)
 again:
     start = at;
     /*!re2c
-        re2c:api = custom;
+        re2c:flags:input = custom;
         re2c:api:style = free-form;
         re2c:yyfill:enable = 0;
         re2c:eof = 0;

@@ -10,7 +10,6 @@ tide_library(tide_admin
     USES tide_body_codec tide_api_json tide_billing tide_elastic tide_health tide_node_files tide_grpc tide_env_uv tide_shard
         tide_row_rules PkgConfig::yaml_0_1 ${CMAKE_DL_LIBS})
 # Only libcurl's headers are used here: admin_http.c loads the library when a command needs it.
-pkg_check_modules(libcurl REQUIRED libcurl>=7.85)
 target_include_directories(tide_admin SYSTEM PRIVATE ${libcurl_INCLUDE_DIRS})
 
 tide_tests_below(tests)

@@ -1,8 +1,12 @@
 /* The adapter of libcurl in tidectl; see admin_http.h. */
+#define CURL_DISABLE_DEPRECATION /* The successor of CURLOPT_PROTOCOLS needs version 7.85. */
+
 #include "tools/admin/admin_http.h"
 
 #include <curl/curl.h>
 #include <dlfcn.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/text.h"
 
@@ -24,6 +28,7 @@ static struct {
 struct transfer {
     const struct admin_http_request *request; /* borrowed */
     CURL *handle;
+    int ca_descriptor; /* -1 if none is open */
     size_t header_bytes;
     long http_status; /* 0 until the headers of the final response are complete */
     bool is_too_large;
@@ -94,19 +99,38 @@ static int on_progress(void *context, UNUSED curl_off_t download_total,
     return 0;
 }
 
-/* Returns false if libcurl refuses one of the options that restrict where a request goes. */
-static bool transfer_restrict(CURL *handle, const char *ca_pem)
+/* Replaces the system's CA file. Returns false on failure. */
+static bool transfer_trust(struct transfer *transfer, const char *ca_pem)
 {
+#if CURL_AT_LEAST_VERSION(7, 77, 0)
+    struct curl_blob ca = { (void *)ca_pem, strlen(ca_pem), CURL_BLOB_COPY };
+
+    return curl.set(transfer->handle, CURLOPT_CAINFO_BLOB, &ca) == CURLE_OK;
+#else /* These versions read authorities only from a file. */
+    char path[32];
+
+    transfer->ca_descriptor = memfd_create("ca", MFD_CLOEXEC);
+    return transfer->ca_descriptor >= 0 &&
+           write(transfer->ca_descriptor, ca_pem, strlen(ca_pem)) == (ssize_t)strlen(ca_pem) &&
+           text_format(path, sizeof(path), "/proc/self/fd/%d", transfer->ca_descriptor) &&
+           curl.set(transfer->handle, CURLOPT_CAINFO, path) == CURLE_OK;
+#endif
+}
+
+/* Returns false if libcurl refuses one of the options that restrict where a request goes. */
+static bool transfer_restrict(struct transfer *transfer, const char *ca_pem)
+{
+    CURL *handle = transfer->handle;
+    long protocol = ca_pem != NULL ? CURLPROTO_HTTPS : CURLPROTO_HTTP;
+
     if (curl.set(handle, CURLOPT_PROXY, "") != CURLE_OK ||
         curl.set(handle, CURLOPT_FOLLOWLOCATION, 0L) != CURLE_OK ||
-        curl.set(handle, CURLOPT_PROTOCOLS_STR, ca_pem != NULL ? "https" : "http") != CURLE_OK)
+        curl.set(handle, CURLOPT_PROTOCOLS, protocol) != CURLE_OK)
         return false;
     if (ca_pem == NULL)
         return true;
-    struct curl_blob ca = { (void *)ca_pem, strlen(ca_pem), CURL_BLOB_COPY };
-    /* The blob replaces the system's CA file, but not its CA directory. */
-    return curl.set(handle, CURLOPT_CAINFO_BLOB, &ca) == CURLE_OK &&
-           curl.set(handle, CURLOPT_CAPATH, NULL) == CURLE_OK &&
+    /* libcurl would still trust the system's CA directory. */
+    return transfer_trust(transfer, ca_pem) && curl.set(handle, CURLOPT_CAPATH, NULL) == CURLE_OK &&
            curl.set(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2) == CURLE_OK;
 }
 
@@ -149,16 +173,18 @@ enum status admin_http_call(
     const struct admin_http_request *request, uint64_t *http_status, char *error)
 {
     _Static_assert(ADMIN_HTTP_ERROR_BYTES >= CURL_ERROR_SIZE, "libcurl writes its message there");
-    struct transfer transfer = { .request = request };
+    struct transfer transfer = { .request = request, .ca_descriptor = -1 };
     CURLcode code = CURLE_FAILED_INIT;
 
     if (!library_load(error))
         return STATUS_UNSUPPORTED;
     error[0] = 0;
     transfer.handle = curl.init();
-    if (transfer.handle != NULL && transfer_restrict(transfer.handle, request->ca_pem))
+    if (transfer.handle != NULL && transfer_restrict(&transfer, request->ca_pem))
         code = transfer_run(&transfer, error);
     curl.cleanup(transfer.handle);
+    if (transfer.ca_descriptor >= 0)
+        (void)close(transfer.ca_descriptor);
     if (transfer.is_too_large) {
         (void)text_format(error, ADMIN_HTTP_ERROR_BYTES, "the response is too large");
         return STATUS_TOO_LARGE;

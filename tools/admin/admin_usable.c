@@ -1,6 +1,8 @@
 /* See admin_usable.h. */
 #include "tools/admin/admin_usable.h"
 
+#include <unistd.h>
+
 #include "base/text.h"
 #include "tools/admin/admin_file.h"
 

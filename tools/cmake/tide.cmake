@@ -1,13 +1,5 @@
 # How a library, a program, a unit test binary, a benchmark and a fuzz target are declared.
-find_package(PkgConfig REQUIRED)
-set(libraries libuv libzstd liblz4 sqlite3 libnghttp2 openssl libprotobuf-c jansson libxxhash libmicrohttpd zlib yaml-0.1 expat)
-if(NOT TIDE_QUICK)
-    list(APPEND libraries criterion)
-endif()
-foreach(dep IN LISTS libraries)
-    string(MAKE_C_IDENTIFIER ${dep} id)
-    pkg_check_modules(${id} REQUIRED IMPORTED_TARGET ${dep})
-endforeach()
+include(requirements)
 
 add_library(tide_flags INTERFACE)
 target_include_directories(tide_flags INTERFACE "${CMAKE_SOURCE_DIR}" "${CMAKE_BINARY_DIR}")
@@ -29,6 +21,9 @@ if(TIDE_WERROR)
     target_compile_options(tide_flags INTERFACE -Werror)
 endif()
 target_link_options(tide_flags INTERFACE -Wl,-z,relro,-z,now)
+if(glibc_version VERSION_LESS 2.34) # Later versions have these in libc itself.
+    target_link_libraries(tide_flags INTERFACE pthread dl rt)
+endif()
 if(TIDE_FUZZ) # the libraries too: what is not instrumented is not explored
     target_compile_options(tide_flags INTERFACE -fsanitize=fuzzer-no-link)
     target_link_options(tide_flags INTERFACE -fsanitize=fuzzer-no-link)
@@ -45,6 +40,8 @@ if(TIDE_SANITIZE STREQUAL "address")
 elseif(TIDE_SANITIZE STREQUAL "thread")
     target_compile_options(tide_flags INTERFACE -fsanitize=thread -O1)
     target_link_options(tide_flags INTERFACE -fsanitize=thread)
+elseif(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_LESS 12) # It has no level 3.
+    target_compile_options(tide_flags INTERFACE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
 else()
     target_compile_options(tide_flags INTERFACE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3)
 endif()
@@ -115,7 +112,7 @@ function(tide_test name)
     if(NOT A_TIMEOUT)
         set(A_TIMEOUT 1200) # tells a test that hangs; sanitizers are slow
     endif()
-    if(TIDE_QUICK) # Callers may still add options to the target, but it is never built.
+    if(TIDE_QUICK OR TIDE_PORTABLE) # Callers may still add options to the target, but it is never built.
         add_library(${name} OBJECT EXCLUDE_FROM_ALL ${A_SOURCES})
         return()
     endif()

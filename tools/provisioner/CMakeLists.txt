@@ -1,5 +1,4 @@
 # A program of its own, so that the nodes need no libcurl.
-pkg_check_modules(libcurl REQUIRED IMPORTED_TARGET libcurl)
 tide_library(tide_provisioner SOURCES *.c core/*.c EXCEPT main.c USES tide_admin PkgConfig::libcurl)
 tide_program(tidemq-provisioner SOURCES main.c USES tide_provisioner tide_program)
 tide_test(provisioner_tests SOURCES tests/*.c USES tide_provisioner)

@@ -2,12 +2,15 @@
 #include "tools/provisioner/api.h"
 
 #include <curl/curl.h>
+#include <strings.h>
 
+#include "base/env_uv/env_uv_http.h"
 #include "base/text.h"
 #include "base/writer.h"
 #include "tools/admin/admin_file.h"
 
 #define UNIX_PREFIX      "unix:"
+#define VERSION_HEADER   "Api-Version:"
 #define ANSWER_BYTES_MAX MIB(4)
 
 static bool is_unix(const char *url)
@@ -33,11 +36,12 @@ static size_t on_bytes(char *bytes, size_t size, size_t count, void *context)
 /* Kubernetes replaces the token in its file every hour. */
 static bool authorize(struct api *api, CURL *curl)
 {
+    const char *ca_file = api->ca_file[0] != 0 ? api->ca_file : env_uv_http_system_ca();
     char *text = NULL;
     size_t text_bytes = 0;
 
-    if (api->ca_file[0] != 0)
-        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, api->ca_file);
+    if (ca_file != NULL)
+        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file);
     if (api->certificate_file[0] != 0)
         (void)curl_easy_setopt(curl, CURLOPT_SSLCERT, api->certificate_file);
     if (api->token_file[0] == 0)
@@ -56,15 +60,21 @@ static bool authorize(struct api *api, CURL *curl)
     return true;
 }
 
-/* It goes into paths, so anything but digits and dots is ignored. */
-static void version_note(struct api *api, CURL *curl)
+/* Notes the API's version. It goes into paths, so anything but digits and dots is ignored. */
+static size_t on_header(char *line, size_t size, size_t count, void *context)
 {
-    struct curl_header *header = NULL;
+    struct api *api = (struct api *)context;
+    size_t name_bytes = strlen(VERSION_HEADER), end = size * count;
 
-    if (curl_easy_header(curl, "Api-Version", 0, CURLH_HEADER, -1, &header) != CURLHE_OK ||
-        header->value[strspn(header->value, "0123456789.")] != 0 ||
-        !text_copy(api->version, sizeof(api->version), bytes_from_text(header->value)))
+    if (end < name_bytes || strncasecmp(line, VERSION_HEADER, name_bytes) != 0)
+        return size * count;
+    while (line[end - 1] == '\r' || line[end - 1] == '\n')
+        end--;
+    struct bytes value = text_trim(bytes_make(line + name_bytes, end - name_bytes));
+    if (!text_copy(api->version, sizeof(api->version), value) ||
+        strspn(api->version, "0123456789.") != value.size_bytes)
         api->version[0] = 0;
+    return size * count;
 }
 
 static long perform(struct api *api, CURL *curl, const char *path, struct writer *out)
@@ -83,8 +93,10 @@ static long perform(struct api *api, CURL *curl, const char *path, struct writer
     (void)curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, error);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_bytes);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEDATA, out);
+    (void)curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_header);
+    (void)curl_easy_setopt(curl, CURLOPT_HEADERDATA, api);
+    api->version[0] = 0;
     CURLcode code = curl_easy_perform(curl);
-    version_note(api, curl);
     if (code == CURLE_OK)
         (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
     else

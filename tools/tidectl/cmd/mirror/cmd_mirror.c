@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/env_uv/env_uv_http.h"
 #include "tools/tidectl/cmd/cmd.h"
 
 static const struct admin_flag plan_flags[] = { MIRROR_TOPIC_FLAG, MIRROR_FROM_FLAGS, { 0 } };
@@ -19,17 +20,9 @@ static const struct admin_flag switch_flags[] = {
 /* Returns the file with the system's authorities, or NULL. */
 static const char *system_ca_path(void)
 {
-    static const char *const paths[] = { "/etc/ssl/certs/ca-certificates.crt",
-        "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem" };
     const char *chosen = getenv("SSL_CERT_FILE");
 
-    if (chosen != NULL && chosen[0] != '\0')
-        return chosen;
-    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
-        if (env_uv_store_exists(paths[i]))
-            return paths[i];
-    }
-    return NULL;
+    return chosen != NULL && chosen[0] != '\0' ? chosen : env_uv_http_system_ca();
 }
 
 struct mirror_from cmd_mirror_from(void)
