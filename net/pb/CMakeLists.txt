@@ -14,6 +14,8 @@ foreach(proto IN LISTS protos)
 endforeach()
 add_custom_command(OUTPUT ${sources} ${headers}
     COMMAND ${PROTOC_C} -I "${CMAKE_CURRENT_SOURCE_DIR}" "--c_out=${out}" ${inputs}
+    # Before version 1.4, protoc-c begins the name of each struct and enum with an underscore.
+    COMMAND sed -E -i "s/(struct|enum) +_/\\1 /" ${headers}
     DEPENDS ${inputs} VERBATIM)
 # The same schemas as descriptors, for server reflection (net/grpc/grpc_schemas.c).
 set(served ${inputs} "${CMAKE_CURRENT_SOURCE_DIR}/grpc/reflection/v1alpha/reflection.proto")
