@@ -48,11 +48,11 @@ tide_install_unit(tidemq-mirror@.service tools)
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/tidemq-tools/manual COMPONENT tools
     FILES_MATCHING PATTERN "*.md" PATTERN "*.svg" PATTERN examples EXCLUDE)
 
-# tidectl writes its man pages and completion scripts itself, which a cross-built one cannot do.
+# tidectl writes its man pages and completion scripts itself, which a cross-built one can do only in an emulator.
 # Debian's zsh looks in another folder below /usr than below any other prefix.
-if(NOT CMAKE_CROSSCOMPILING)
+if(NOT CMAKE_CROSSCOMPILING OR CMAKE_CROSSCOMPILING_EMULATOR)
     install(CODE "
-        set(tidectl \"${CMAKE_BINARY_DIR}/bin/tidectl\")
+        set(tidectl ${CMAKE_CROSSCOMPILING_EMULATOR} \"${CMAKE_BINARY_DIR}/bin/tidectl\")
         set(share \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_DATADIR}\")
         set(bash bash-completion/completions/tidectl)
         set(fish fish/vendor_completions.d/tidectl.fish)
@@ -63,11 +63,11 @@ if(NOT CMAKE_CROSSCOMPILING)
         foreach(shell bash fish zsh)
             get_filename_component(folder \"\${share}/\${\${shell}}\" DIRECTORY)
             file(MAKE_DIRECTORY \"\${folder}\")
-            execute_process(COMMAND \"\${tidectl}\" completion \${shell}
+            execute_process(COMMAND \${tidectl} completion \${shell}
                 OUTPUT_FILE \"\${share}/\${\${shell}}\" COMMAND_ERROR_IS_FATAL ANY)
             file(CHMOD \"\${share}/\${\${shell}}\" PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
         endforeach()
         file(MAKE_DIRECTORY \"\${share}/man/man1\")
-        execute_process(COMMAND \"\${tidectl}\" dev man \"\${share}/man/man1\" COMMAND_ERROR_IS_FATAL ANY)
+        execute_process(COMMAND \${tidectl} dev man \"\${share}/man/man1\" COMMAND_ERROR_IS_FATAL ANY)
         " COMPONENT tools)
 endif()
