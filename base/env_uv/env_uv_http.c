@@ -12,6 +12,7 @@
 #include <poll.h>
 #include <strings.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/env_uv/env_uv_private.h"
@@ -189,6 +190,17 @@ const char *env_uv_http_system_ca(void)
             return paths[i];
     }
     return NULL;
+}
+
+int env_uv_http_ca_open(const char *ca_pem)
+{
+    int file = memfd_create("ca", MFD_CLOEXEC);
+
+    if (file >= 0 && write(file, ca_pem, strlen(ca_pem)) != (ssize_t)strlen(ca_pem)) {
+        (void)close(file);
+        return -1;
+    }
+    return file;
 }
 
 /* Returns false if libcurl refuses an option. */

@@ -5,9 +5,9 @@
 
 #include <curl/curl.h>
 #include <dlfcn.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/env_uv/env_uv_http.h"
 #include "base/text.h"
 
 #define LIBCURL_NAME      "libcurl.so.4" /* tools/deploy/containers names it too */
@@ -109,9 +109,8 @@ static bool transfer_trust(struct transfer *transfer, const char *ca_pem)
 #else /* These versions read authorities only from a file. */
     char path[32];
 
-    transfer->ca_descriptor = memfd_create("ca", MFD_CLOEXEC);
+    transfer->ca_descriptor = env_uv_http_ca_open(ca_pem);
     return transfer->ca_descriptor >= 0 &&
-           write(transfer->ca_descriptor, ca_pem, strlen(ca_pem)) == (ssize_t)strlen(ca_pem) &&
            text_format(path, sizeof(path), "/proc/self/fd/%d", transfer->ca_descriptor) &&
            curl.set(transfer->handle, CURLOPT_CAINFO, path) == CURLE_OK;
 #endif
