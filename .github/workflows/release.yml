@@ -1,4 +1,4 @@
-# Builds the archives, RPMs and Debian packages for a tag, and attaches them to a draft release.
+# Builds the archives, RPMs, Debian packages and the development image for a tag, and attaches them to a draft release.
 # docs/internals/packaging.md describes them. Nothing is cached, so the libraries have Debian's newest security updates.
 name: Release
 
@@ -37,6 +37,15 @@ jobs:
       - run: tools/package
       - run: tools/package --portable --rpm
       - run: cluster-tests/deploy/portable --dist dist --no-bucket ${{ matrix.arch }}
+      - name: Build the development image
+        env:
+          STORAGE_DRIVER: vfs # The job's own file system is already an overlay.
+        shell: bash
+        run: |
+          apt-get install -y --no-install-recommends podman
+          image=$(tools/deploy/containers --build build-package --only tidemq-dev)
+          # The OCI format would drop the health check.
+          podman save --format docker-archive "$image" | gzip >"dist/tidemq-dev-${GITHUB_REF_NAME#v}-${{ matrix.arch }}.tar.gz"
       - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.arch }}
