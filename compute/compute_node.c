@@ -570,7 +570,8 @@ static bool compute_open_port(struct compute_node *node)
             node->config->proxy_networks, 0);
         return false;
     }
-    if (status == STATUS_OK && node->config->insecure && !compute_is_loopback(address.host)) {
+    if (status == STATUS_OK && node->config->insecure && !node->config->dev_container &&
+        !compute_is_loopback(address.host)) {
         compute_fail(node, STATUS_INVALID,
             "--insecure turns authentication off, so --listen must be a loopback address, not",
             node->config->listen, 0);

@@ -64,6 +64,16 @@ bool address_is_wildcard(const char *host)
     return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
 }
 
+bool address_is_outside_public_dns(const char *host)
+{
+    const char *last_dot = strrchr(host, '.');
+
+    if (host[0] == 0 || !text_is_printable_ascii(bytes_from_text(host)))
+        return false;
+    return last_dot == NULL || strcmp(last_dot, ".internal") == 0 ||
+           host[strspn(host, "0123456789.")] == 0;
+}
+
 struct env_address address_to_listen(const struct env_address *advertised, bool has_ipv6)
 {
     struct env_address out = *advertised;

@@ -14,6 +14,9 @@ void address_format(const struct env_address *address, char *out, size_t out_byt
 /* By its text alone: no name is looked up. */
 bool address_is_loopback(const char *host);
 bool address_is_wildcard(const char *host);
+/* Returns true for a host that a foreign web site cannot use for DNS rebinding. */
+bool address_is_outside_public_dns(const char *host);
+#define ADDRESS_OUTSIDE_DNS "an IP address, a name without dots, or a name that ends in .internal"
 /* Where a node listens so that it is reached at `advertised`. That may be a name, or the address
  * of a router in front of it: so on all of this host's addresses, unless it is loopback. A name
  * may stand for either kind, now or later, so it gets both where the host `has_ipv6`. */

@@ -7,6 +7,7 @@
 #include "net/rpc/meta_client.h"
 
 #define CREATE_TIMEOUT_NS UINT64_C(2000000000)
+#define NEW_QUEUE_COUNT   4u /* what a classic producer asks for by default */
 
 static void begin_creation(struct request *request);
 
@@ -121,4 +122,21 @@ void request_create_topic(
     request->on_topic = next;
     request->create = &creation->call;
     begin_creation(request);
+}
+
+static bool should_create(struct request *request, struct bytes name)
+{
+    const struct view_instance *instance = request_instance(request);
+
+    return instance != NULL && instance->auto_create_topics &&
+           cluster_view_topic(request->broker->view, instance->id, name) == NULL &&
+           request_is_allowed(request, ACCESS_PUB, ACCESS_TOPIC, name);
+}
+
+void request_use_topic(struct request *request, struct bytes name, request_topic_next next)
+{
+    if (request->broker->config->dev_container && should_create(request, name))
+        request_create_topic(request, name, NEW_QUEUE_COUNT, next);
+    else
+        request_find_topic(request, name, next);
 }

@@ -17,6 +17,7 @@
 #include "compute/gateway/grpc/grpc_gateway.h"
 #include "compute/gateway/port_refuse.h"
 #include "compute/gateway/remoting/remoting.h"
+#include "compute/gateway/remoting/remoting_mapped.h"
 #include "net/proto/networks.h"
 #include "compute/reach.h"
 #include "net/address.h"
@@ -248,7 +249,10 @@ static void port_look(struct port_conn *entry, struct bytes all)
         port_hand_over(entry, all, true);
         return;
     case SNIFF_HTTP1:
-        conn_write(entry->conn, port_refuse_http());
+        if (!entry->port->options.broker->config->dev_container)
+            conn_write(entry->conn, port_refuse_http());
+        else if (!remoting_mapped_serve(entry->port->remoting, entry->conn, all))
+            return;
         port_drop(entry, PORT_LINGER_MS);
         return;
     case SNIFF_PROXY:

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
+#include "net/address.h"
 #include "net/proto/access_rule.h"
 
 #define LOOP_PARTS  20u /* one address may use this part of the loop, in the long run */
@@ -69,8 +70,26 @@ void console_refuse_unreadable(struct console *console, struct http_admin_reques
 
 static bool is_open(const struct console *console, const struct http_admin_request *request)
 {
-    return console->config->console_open && !request->is_forwarded &&
-           console_access_is_local(request->peer, request->host);
+    struct env_address asked;
+
+    if (!console->config->console_open || request->is_forwarded)
+        return false;
+    if (!console->config->dev_container)
+        return console_access_is_local(request->peer, request->host);
+    /* A request through a mapped port does not come from loopback, so only its Host is checked. */
+    return request->host != NULL &&
+           address_parse(bytes_from_text(request->host), 1, &asked) == STATUS_OK &&
+           address_is_outside_public_dns(asked.host);
+}
+
+static const char *why_not_open(const struct console *console)
+{
+    if (!console->config->console_open)
+        return "the console requires a login at the node's --https address";
+    if (console->config->dev_container)
+        return "open the console without a proxy, at " ADDRESS_OUTSIDE_DNS;
+    return "without TLS the console serves only localhost; from other hosts, log in at the "
+           "node's --https address";
 }
 
 /* Returns NULL if this request's sender may make changes, else the reason. */
@@ -298,11 +317,7 @@ void console_on_request(struct console *console, struct http_admin_request *requ
         console_send(request, CONSOLE_NOT_ALLOWED, "application/json",
             BYTES_LITERAL("{\"error\":\"this path accepts only GET and HEAD\"}"), allow);
     else if (!request->is_secure && !is_open(console, request))
-        console_refuse(console, request, CONSOLE_FORBIDDEN,
-            console->config->console_open
-                ? "without TLS the console serves only localhost; from other hosts, log in at the "
-                  "node's --https address"
-                : "the console requires a login at the node's --https address");
+        console_refuse(console, request, CONSOLE_FORBIDDEN, why_not_open(console));
     else if (is_file)
         console_send(request, CONSOLE_OK, type, body, NULL);
     else if (is_own || is_for_child)

@@ -25,6 +25,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
+#include "compute/broker/request_topic.h"
 #include "compute/broker/validate.h"
 #include "compute/broker/consume/receive.h"
 #include "compute/gateway/grpc/grpc_check.h"
@@ -401,8 +402,9 @@ static int route_compare_queues(const void *a, const void *b)
     return 0;
 }
 
-static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
+static void route_on_topic(struct request *base, const struct view_topic *topic)
 {
+    struct grpc_op *op = grpc_op_of(base);
     const PB(QueryRouteRequest) *request = (const PB(QueryRouteRequest) *)op->request;
     PB(QueryRouteResponse) answer = PB_INIT(QUERY_ROUTE_RESPONSE);
     Apache__Rocketmq__V2__MessageType single = (Apache__Rocketmq__V2__MessageType)topic->type;
@@ -456,7 +458,7 @@ static void route_run(struct grpc_op *op)
         return;
     }
     if (request_may(&op->base, ACCESS_USE, ACCESS_TOPIC, GRPC_NAME(request->topic)))
-        grpc_op_topic(op, bytes_from_text(request->topic->name), route_on_topic);
+        request_use_topic(&op->base, bytes_from_text(request->topic->name), route_on_topic);
 }
 
 const struct grpc_op_rpc grpc_route_rpc = { .request = PB_DESCRIPTOR(query_route_request),

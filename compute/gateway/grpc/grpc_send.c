@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "compute/broker/produce/delay.h"
+#include "compute/broker/request_topic.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_private.h"
@@ -282,7 +283,7 @@ static void run(struct grpc_op *op)
     state->send.done = on_sent;
     state->send.context = op;
     op->base.state = state;
-    request_find_topic(&op->base, topic, on_topic);
+    request_use_topic(&op->base, topic, on_topic);
 }
 
 static void cancel(struct request *base)

@@ -5,6 +5,7 @@
 #include "compute/gateway/remoting/buffer/remoting_buffer.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_forward.h"
+#include "compute/gateway/remoting/remoting_mapped.h"
 #include "compute/gateway/remoting/remoting_transaction.h"
 
 struct remoting *remoting_create(struct broker *broker, const struct reach *reach)
@@ -25,9 +26,14 @@ struct remoting *remoting_create(struct broker *broker, const struct reach *reac
     return remoting;
 }
 
-struct remoting_host remoting_store_host(struct remoting *remoting)
+struct remoting_host remoting_store_host(const struct remoting_peer *peer)
 {
-    return remoting->store_host;
+    const char *mapped = remoting_mapped_address(peer);
+    struct remoting_host host;
+
+    if (mapped != NULL && remoting_host_parse(bytes_from_text(mapped), &host))
+        return host;
+    return peer->remoting->store_host;
 }
 
 bool remoting_is_resolving(const struct remoting *remoting)
@@ -89,6 +95,7 @@ static void on_finished(struct env_timer *timer)
     remoting_checks_destroy(remoting->checks);
     remoting_forward_destroy(remoting->forward);
     mem_free(remoting->env->mem, remoting->notes);
+    mem_free(remoting->env->mem, remoting->mapped);
     mem_free(remoting->env->mem, remoting);
     done(context);
 }

@@ -248,7 +248,7 @@ static bool check_send(struct remoting_peer *peer, const struct view_topic *topi
     struct remoting *remoting = peer->remoting;
     const struct view_instance *instance =
         cluster_view_instance(remoting->broker->view, topic->instance);
-    struct remoting_delivery delivery = remoting_deliver_from(remoting, topic);
+    struct remoting_delivery delivery = remoting_deliver_from(peer, topic);
     const struct remoting_place place = { REMOTING_PLACE_HALF, topic->number, check->id.queue,
         check->id.number };
     int64_t physical = remoting_place_encode(&place);

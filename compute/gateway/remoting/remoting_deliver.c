@@ -13,11 +13,11 @@
 /* ---- answering with messages ----------------------------------------------------------------- */
 
 struct remoting_delivery remoting_deliver_from(
-    struct remoting *remoting, const struct view_topic *topic)
+    const struct remoting_peer *peer, const struct view_topic *topic)
 {
     return (struct remoting_delivery){ .topic_name = bytes_from_text(topic->name),
         .number = topic->number,
-        .store_host = remoting_store_host(remoting),
+        .store_host = remoting_store_host(peer),
         .region = BYTES_LITERAL(REMOTING_REGION) };
 }
 
@@ -215,7 +215,7 @@ void remoting_deliver_find(
 static void on_found(
     struct remoting_op *op, const struct view_topic *topic, const struct record_message *message)
 {
-    struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
+    struct remoting_delivery delivery = remoting_deliver_from(op->origin, topic);
     struct remoting_body body = { 0 };
     struct remoting_out answer;
 

@@ -13,7 +13,7 @@ struct remoting_body {
 /* Describes the messages of a topic, which may be a group's retries or dead letters. The result
  * points into the view, so it is valid only in this turn. */
 struct remoting_delivery remoting_deliver_from(
-    struct remoting *remoting, const struct view_topic *topic);
+    const struct remoting_peer *peer, const struct view_topic *topic);
 /* Returns the name of the topic that a retry was first sent to, or nothing. A resent dead letter
  * has only that topic's id. The result is valid only in this turn. */
 struct bytes remoting_deliver_origin(

@@ -86,7 +86,7 @@ static void on_message(
     struct remoting_op *op, const struct view_topic *topic, const struct record_message *message)
 {
     const struct view_instance *instance = remoting_op_instance(op);
-    const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
+    const struct remoting_delivery delivery = remoting_deliver_from(op->origin, topic);
     struct remoting_body body = { 0 };
     struct remoting_out out;
 

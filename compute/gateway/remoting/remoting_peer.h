@@ -11,10 +11,11 @@
 #define REMOTING_ADDRESS_BYTES 56 /* "[IPv6]:port" */
 
 struct remoting {
-    struct broker *broker;       /* borrowed */
-    struct env *env;             /* borrowed */
-    const struct reach *reach;   /* borrowed */
-    struct remoting_note *notes; /* see remoting_notes.h; NULL: there has been none */
+    struct broker *broker;          /* borrowed */
+    struct env *env;                /* borrowed */
+    const struct reach *reach;      /* borrowed */
+    struct remoting_note *notes;    /* see remoting_notes.h; NULL: there has been none */
+    struct remoting_mapped *mapped; /* see remoting_mapped.h; NULL: no host has asked */
     struct remoting_peer *peers;
     struct remoting_host store_host; /* see remoting_store_host() */
 
@@ -104,8 +105,8 @@ struct remoting_peer {
 
 /* ---- remoting.c ------------------------------------------------------------------------------ */
 
-/* Returns the address for messages and their ids (remoting_address.h). */
-struct remoting_host remoting_store_host(struct remoting *remoting);
+/* Returns the address for this peer's messages and ids (remoting_address.h, remoting_mapped.h). */
+struct remoting_host remoting_store_host(const struct remoting_peer *peer);
 /* A task is work that belongs to no op, and delays the close of the gateway. */
 void remoting_task_begin(struct remoting *remoting);
 void remoting_task_end(struct remoting *remoting);

@@ -122,7 +122,7 @@ static void answer_messages(struct remoting_op *op, const struct receive *receiv
         remoting_op_refuse(op, REMOTING_TOPIC_NOT_EXIST, "the topic was deleted");
         return;
     }
-    struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
+    struct remoting_delivery delivery = remoting_deliver_from(op->origin, topic);
     for (uint32_t i = 0; i < poll->message_count; i++) {
         struct record_message told = poll->messages[i];
 

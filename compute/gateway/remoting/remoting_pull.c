@@ -105,7 +105,7 @@ static void answer_messages(struct remoting_op *op, const struct shard_pull *pul
     }
     if (origin_matters(topic->id) && !remoting_origin_check_pull(op, on_pulled))
         return;
-    const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
+    const struct remoting_delivery delivery = remoting_deliver_from(op->origin, topic);
     metering_received(
         broker->metering, topic->id, pull->group, pull->messages, pull->message_count);
     remoting_trail_after_pull(op, topic, pull->next_offset);

@@ -73,7 +73,7 @@ static bool add_push_time(struct reply *reply, uint64_t now_ms)
 static void push(struct reply *reply)
 {
     struct remoting_op *op = reply->op;
-    struct remoting_host host = remoting_store_host(op->remoting);
+    struct remoting_host host = remoting_store_host(op->origin);
     uint64_t now_ms = cluster_view_time_ms(op->base.broker->view);
     char store_host[REMOTING_ADDRESS_BYTES];
     struct remoting_out out;

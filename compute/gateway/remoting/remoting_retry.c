@@ -152,7 +152,7 @@ static void add_origin_id(struct send_back *back, struct record_property *proper
     }
     if (copy->property_count >= RECORD_PROPERTIES_MAX)
         return;
-    remoting_message_id(remoting_store_host(op->remoting),
+    remoting_message_id(remoting_store_host(op->origin),
         remoting_frame_number(&op->frame, "offset", 0), back->origin_id);
     properties[copy->property_count++] =
         (struct record_property){ BYTES_LITERAL(ORIGIN_ID_KEY), bytes_from_text(back->origin_id) };

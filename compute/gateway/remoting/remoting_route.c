@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "compute/broker/request_topic.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/remoting_mapped.h"
 #include "compute/membership.h"
 #include "compute/reach.h"
 #include "compute/router/forward.h"
@@ -79,10 +80,18 @@ static bool has_spare(const struct remoting_op *op, struct instance_id id, bool 
     return instance->spare_broker == META_SPARE_ON;
 }
 
+/* Returns the address that stands for all nodes, or "" if the client has none. */
+static const char *shared_address(const struct remoting_op *op)
+{
+    const char *mapped = remoting_mapped_address(op->origin);
+
+    return mapped != NULL ? mapped : op->base.broker->config->remoting_advertise;
+}
+
 static struct remoting_homes homes_in(const struct remoting_op *op, struct instance_id instance)
 {
     const struct broker *broker = op->base.broker;
-    struct remoting_homes homes = { .home = broker->config->remoting_advertise };
+    struct remoting_homes homes = { .home = shared_address(op) };
     struct choice choice = { .op = op, .instance = instance };
 
     if (homes.home[0] != 0)
@@ -109,7 +118,7 @@ struct remoting_host remoting_route_store_host(const struct remoting_op *op)
 
     return remoting_host_parse(bytes_from_text(remoting_route_homes(op).home), &home)
                ? home
-               : remoting_store_host(op->remoting);
+               : remoting_store_host(op->origin);
 }
 
 /* Such a client finds its routes, and then times out without a hint. The log gets a line only when
@@ -118,6 +127,8 @@ static void warn_if_unreachable(const struct remoting_op *op, const char *home)
 {
     struct env_address address;
 
+    if (op->base.broker->config->dev_container) /* A mapped port is on the client's loopback. */
+        return;
     if (op->origin->is_loopback || address_parse(bytes_from_text(home), 1, &address) != STATUS_OK ||
         !address_is_loopback(address.host))
         return;
@@ -222,7 +233,7 @@ static void answer_route(struct remoting_op *op, struct route_queues of)
 static void answer_stranger(struct remoting_op *op, struct bytes name)
 {
     const struct broker *broker = op->base.broker;
-    const char *shared = broker->config->remoting_advertise;
+    const char *shared = shared_address(op);
     const struct remoting_homes homes = { .home =
                                               shared[0] != 0 ? shared : broker->self->advertise };
 
@@ -341,7 +352,7 @@ void remoting_route_topic(struct remoting_op *op)
     else if (bytes_equal_text(name, TRACE_TOPIC))
         request_find_optional_topic(request, name, on_trace_topic);
     else
-        request_find_topic(request, name, on_topic);
+        request_use_topic(request, name, on_topic);
 }
 
 /* ---- 106: the cluster ------------------------------------------------------------------------ */

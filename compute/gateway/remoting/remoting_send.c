@@ -64,7 +64,7 @@ static bool give_id(struct remoting_op *op, struct record_message *message)
 
     if (id == NULL)
         return false;
-    remoting_message_id(remoting_store_host(op->remoting),
+    remoting_message_id(remoting_store_host(op->origin),
         (int64_t)((message->client + message->classic.serial) | UINT64_C(1) << 63), id);
     message->message_id = bytes_make(id, REMOTING_ID_BYTES - 1);
     return true;
@@ -186,7 +186,7 @@ static struct bytes transaction_id(const struct remoting_send *send)
 static struct bytes write_ids(const struct remoting_send *send, char *out)
 {
     const struct produce_op *produce = &send->produce;
-    struct remoting_host host = remoting_store_host(send->op->remoting);
+    struct remoting_host host = remoting_store_host(send->op->origin);
     bool is_half = send->messages[0].message_type == META_TOPIC_TRANSACTION;
     bool is_timer = (produce->first_offset & SHARD_TIMER_BIT) != 0;
     struct remoting_place place =

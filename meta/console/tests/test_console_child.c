@@ -205,6 +205,30 @@ Test(console_child, requests_of_other_sites_are_refused_also_on_loopback)
     cr_expect_eq(ask(rebound), 403, "a foreign name that resolves to loopback");
 }
 
+Test(console_child, a_dev_container_serves_other_hosts_but_no_other_sites)
+{
+    static const char *const own[] = { "localhost:40000", "192.0.2.1:1", "[::1]:1", "docker",
+        "host.docker.internal:1" };
+    static const char *const foreign[] = { "example.com:1", "127.0.0.1.example.com",
+        "a.internal.example.com", "com.", "", NULL };
+    struct http_admin_request request = of_page("GET", "/api/v1/session", NULL);
+
+    memcpy(request.peer, "10.88.0.1", sizeof("10.88.0.1"));
+    cr_expect_eq(ask(request), 403);
+    fixture.config.dev_container = fixture.config.console_open_changes = true;
+    for (size_t i = 0; i < ARRAY_COUNT(own); i++) {
+        request.host = own[i];
+        cr_expect_eq(ask(request), 200, "%s", own[i]);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(foreign); i++) {
+        request.host = foreign[i];
+        cr_expect_eq(ask(request), 403, "host %zu", i);
+    }
+    request = of_page("DELETE", TOPICS, NULL);
+    request.origin = "http://example.com";
+    cr_expect_eq(ask(request), 403);
+}
+
 Test(console_child, settings_decide_who_may_change)
 {
     cr_expect(ask(of_page("DELETE", TOPICS, NULL)) == 403 && says("require a login"));

@@ -95,7 +95,7 @@ static bool take_page(struct query *query, struct remoting_body *body)
     const struct view_topic *topic = cluster_view_topic_by_id(op->base.broker->view, search->topic);
     if (topic == NULL)
         return remoting_op_refuse(op, REMOTING_TOPIC_NOT_EXIST, "the topic was deleted");
-    const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
+    const struct remoting_delivery delivery = remoting_deliver_from(op->origin, topic);
     for (uint32_t i = 0; i < search->message_count && body->size_bytes < BODY_BYTES; i++) {
         if (origin_is_denied(&op->base, &search->messages[i]))
             continue;
