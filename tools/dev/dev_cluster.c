@@ -154,7 +154,7 @@ static void place_compute(
     }
     struct dev_host found = dev_host_of(cluster->advertise);
     const char *host = found.is_v6 ? "[::]" : "0.0.0.0";
-    if (found.is_loopback)
+    if (found.is_loopback && !cluster->is_container)
         host = found.is_v6 ? "[::1]" : "127.0.0.1";
     (void)text_format(node->grpc, sizeof(node->grpc), "%.*s:%lu", (int)(colon - cluster->advertise),
         cluster->advertise, strtoul(colon + 1, NULL, 10) + number * NODE_STRIDE);
@@ -262,6 +262,8 @@ enum status dev_cluster_save(struct admin *admin, const struct dev_cluster *clus
     json_put_text(object, "advertise", cluster->advertise);
     json_put_bool(object, "allowClear", cluster->allow_clear);
     json_put_bool(object, "insecure", cluster->is_insecure);
+    if (cluster->is_container)
+        json_put_bool(object, "container", true);
     json_put_bool(object, "single", cluster->is_single);
     json_put_u64(object, "minCompute", cluster->elastic.min_compute);
     json_put_u64(object, "maxCompute", cluster->elastic.max_compute);
@@ -308,6 +310,7 @@ static MUST_USE enum status cluster_read(
     out->port_base = json_get_u64(object, "portBase", 0);
     out->allow_clear = json_get_bool(object, "allowClear", false);
     out->is_insecure = json_get_bool(object, "insecure", false);
+    out->is_container = json_get_bool(object, "container", false);
     out->elastic = (struct dev_elastic){ json_get_u64(object, "minCompute", 0),
         json_get_u64(object, "maxCompute", 0), json_get_u64(object, "nodeTps", 0) };
     out->is_single = json_get_bool(object, "single", dev_cluster_has_one_compute(out));
@@ -379,7 +382,12 @@ enum status dev_client_save(
 {
     struct json_value *object = json_make_object();
     const char *endpoint = dev_node_endpoint(cluster)->grpc;
+    char local[DEV_ADDRESS_BYTES];
 
+    if (cluster->is_container) { /* A mapped address does not work inside the container. */
+        dev_node_local(dev_node_endpoint(cluster), local, sizeof(local));
+        endpoint = local;
+    }
     json_put_text(object, "endpoint", endpoint);
     json_put_text(object, "namesrv", endpoint); /* one port speaks both protocols */
     json_put_text(object, "instance", "default");

@@ -42,7 +42,8 @@ struct dev_cluster {
     uint64_t port_base; /* 0: the well-known ports */
     char advertise[DEV_ADDRESS_BYTES];
     bool allow_clear, is_insecure;
-    bool is_single; /* `dev up` has started it with one compute node, and without --elastic */
+    bool is_container; /* the client port and the console are open on all addresses */
+    bool is_single;    /* `dev up` has started it with one compute node, and without --elastic */
     struct dev_elastic elastic;
     struct dev_node nodes[DEV_NODES_MAX];
     unsigned node_count;

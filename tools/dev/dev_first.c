@@ -54,7 +54,7 @@ static int make_instance(struct admin_meta *meta, const struct dev_cluster *clus
     command.row.table = META_TABLE_INSTANCE;
     instance->name = BYTES_LITERAL("default");
     choose_replicas(meta->admin, cluster, settings, instance);
-    instance->route = META_ROUTE_DIRECT;
+    instance->route = cluster->is_container ? META_ROUTE_ACCESS_POINT : META_ROUTE_DIRECT;
     instance->auto_create_topics = true;
     instance->spare_broker = cluster->is_single ? META_SPARE_OFF : META_SPARE_UNSET;
     admin_meta_command(meta, &command, deadline_ns, &answer);

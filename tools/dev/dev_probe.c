@@ -1,8 +1,11 @@
 /* Sockets, /proc and HTTP; see dev_probe.h. */
 #include "tools/dev/dev_probe.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <glob.h>
+#include <ifaddrs.h>
+#include <net/if.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -118,4 +121,22 @@ bool dev_probe_ready(const char *address, uint64_t timeout_ms, char *reason)
     else if (status != STATUS_UNAVAILABLE)
         (void)text_copy(reason, REASON_BYTES, bytes_from_text(error));
     return http_status == 200;
+}
+
+void dev_probe_own_address(char *out, size_t out_bytes)
+{
+    struct sockaddr_in own = { .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+    struct ifaddrs *all = NULL;
+
+    if (getifaddrs(&all) == 0) {
+        for (const struct ifaddrs *at = all; at != NULL; at = at->ifa_next) {
+            if (at->ifa_addr != NULL && at->ifa_addr->sa_family == AF_INET &&
+                (at->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP) {
+                memcpy(&own, at->ifa_addr, sizeof(own));
+                break;
+            }
+        }
+        freeifaddrs(all);
+    }
+    (void)inet_ntop(AF_INET, &own.sin_addr, out, (socklen_t)out_bytes);
 }

@@ -68,6 +68,21 @@ static bool has_grown(const struct dev_cluster *cluster)
     return false;
 }
 
+/* Adds --http, and what else differs in a container. */
+static void line_expose(
+    struct command_line *line, const struct dev_cluster *cluster, const struct dev_node *node)
+{
+    char everywhere[DEV_ADDRESS_BYTES];
+    bool is_open = cluster->is_container && node->role != META_ROLE_STORAGE;
+
+    (void)text_format(everywhere, sizeof(everywhere), "0.0.0.0%s", strrchr(node->http, ':'));
+    pair(line, "--http", is_open && node->role == META_ROLE_META ? everywhere : node->http);
+    if (is_open)
+        word(line, "--dev-container");
+    if (is_open && node->role == META_ROLE_COMPUTE) /* Clients reach only the first node. */
+        pair(line, "--remoting-advertise", cluster->advertise);
+}
+
 static void line_make(struct command_line *line, struct admin *admin, const char *program_dir,
     const struct dev_cluster *cluster, const struct dev_node *node)
 {
@@ -78,7 +93,7 @@ static void line_make(struct command_line *line, struct admin *admin, const char
     pair(line, "--name", node->name);
     dev_path(cluster, text, sizeof(text), "%s/tls", node->name);
     pair(line, "--tls", text);
-    pair(line, "--http", node->http);
+    line_expose(line, cluster, node);
     if (dev_settings_path(cluster, node->role, text, sizeof(text)))
         pair(line, "--config", text);
     dev_count_meta(cluster, false, meta, sizeof(meta));
@@ -120,7 +135,7 @@ static void line_make(struct command_line *line, struct admin *admin, const char
         /* Listed ports are the first node's. With "auto", each node opens its own VIP port. */
         if (node->number > 1 && dev_settings_choose_ports(admin, cluster))
             pair(line, "--remoting-ports", "none");
-        if (cluster->allow_clear)
+        if (cluster->allow_clear || cluster->is_container)
             word(line, "--allow-clear");
         if (cluster->is_insecure)
             word(line, "--insecure");

@@ -164,9 +164,24 @@ static int compare(
     return code;
 }
 
+static void say_container(struct admin *admin, const struct dev_cluster *cluster)
+{
+    admin_note(admin,
+        "classic routes          name %s; if clients cannot reach that, first request "
+        "http://HOST:MAPPED_PORT/rocketmq/nsaddr from their host",
+        cluster->advertise);
+    admin_note(admin,
+        "WARNING: this cluster is open. Anyone who can reach its ports can read, change "
+        "and delete all its data. Use it only for development and tests.");
+}
+
 /* What is open beyond the default, a line each. */
 static void say_open(struct admin *admin, const struct dev_cluster *cluster)
 {
+    if (cluster->is_container) {
+        say_container(admin, cluster);
+        return;
+    }
     if (cluster->advertise[0] != 0)
         admin_note(admin,
             "advertised              %s  (kept for later starts; --advertise= removes it)",
@@ -226,11 +241,23 @@ static int join(struct up *up, int pid)
 
 /* ---- settings -------------------------------------------------------------------------------- */
 
+/* A container's address changes between starts, so it is never remembered. */
+static void advertise_container(struct dev_cluster *cluster)
+{
+    char host[ENV_HOST_BYTES_MAX];
+
+    dev_cluster_place(cluster);
+    dev_probe_own_address(host, sizeof(host));
+    (void)text_format(cluster->advertise, sizeof(cluster->advertise), "%s%s", host,
+        strrchr(dev_node_endpoint(cluster)->listen, ':'));
+}
+
 /* What the flags say now goes before what the directory remembers. */
 static int apply_flags(struct up *up)
 {
     struct dev_cluster *cluster = &up->cluster;
-    const char *advertise = admin_args_text(up->args, "advertise", cluster->advertise);
+    const char *advertise =
+        admin_args_text(up->args, "advertise", cluster->is_container ? "" : cluster->advertise);
 
     cluster->port_base = admin_args_number(up->args, "port-base", cluster->port_base);
     if (cluster->port_base != 0 && (cluster->port_base < 1024 || cluster->port_base > 65000))
@@ -247,7 +274,10 @@ static int apply_flags(struct up *up)
         admin_note(up->admin, "note: --allow-clear of the last start no longer applies");
     cluster->allow_clear = admin_args_has(up->args, "allow-clear");
     cluster->is_insecure = admin_args_has(up->args, "insecure");
-    if (cluster->is_insecure && !dev_cluster_is_local(cluster))
+    cluster->is_container = admin_args_has(up->args, "container");
+    if (cluster->is_container && cluster->advertise[0] == 0)
+        advertise_container(cluster);
+    if (cluster->is_insecure && !cluster->is_container && !dev_cluster_is_local(cluster))
         return admin_fail(up->admin, ADMIN_USAGE, "--insecure",
             "--advertise= removes the advertised address",
             "without credentials, any host that can reach %s could read and write messages",
@@ -308,6 +338,9 @@ static int prepare(struct up *up)
     const char *dir = admin_dir(up->admin);
     int pid = 0;
 
+    if (admin_args_has(up->args, "container") && !admin_args_has(up->args, "insecure"))
+        return admin_fail(up->admin, ADMIN_USAGE, "--container", "add --insecure to accept this",
+            "any host that can reach the ports could read, change and delete all data");
     ADMIN_TRY(dev_count_parse(up->admin, up->args, &up->count));
     ADMIN_TRY(dev_settings_read(up->admin, up->args, &up->settings));
     ADMIN_TRY(dev_check_programs(up->admin, up->program_dir));
@@ -319,6 +352,9 @@ static int prepare(struct up *up)
             "the directory is not empty and contains no cluster");
     ADMIN_TRY(take_lock(up, dir, &pid));
     up->is_running = pid > 0;
+    if (up->is_running && admin_args_has(up->args, "container"))
+        return admin_fail(up->admin, ADMIN_CONFLICT, dir, "stop it, or use another volume",
+            "a cluster is already running in this directory, possibly in another container");
     if (up->is_running)
         return join(up, pid);
     if (admin_args_has(up->args, "reset"))
@@ -589,6 +625,8 @@ const struct admin_flag dev_up_flags[] = {
     ADMIN_FLAG(TEXT, "advertise", "HOST:PORT", "address at which clients reach the cluster"),
     ADMIN_FLAG(BOOL, "allow-clear", "", "accept credentials without TLS, also from other machines"),
     ADMIN_FLAG(BOOL, "insecure", "", "require no credentials from clients"),
+    ADMIN_FLAG(BOOL, "container", "",
+        "with --insecure: open the client port and the console to all hosts, for mapped ports"),
     ADMIN_FLAG(TEXT, "config", "FILE",
         "file of node settings: NAME = value for all roles, or ROLE.NAME = value"),
     ADMIN_FLAG(

@@ -19,6 +19,7 @@ static const struct admin_flag global_flags[] = {
 static struct admin admin = { .host = { .run = env_uv_run, .stop = env_uv_stop } };
 static char folder[] = "/tmp/tidectl-up-XXXXXX";
 static char dir[64];
+static bool is_insecure; /* adds --insecure to a flag */
 
 static void setup(void)
 {
@@ -53,12 +54,13 @@ static const char *advertised_after(const char *flag)
 {
     static struct dev_cluster cluster;
     char ports[32], error[DEV_ERROR_BYTES] = "";
-    const char *words[] = { "--detach", ports, flag, NULL };
+    const char *words[] = { "--detach", ports, flag, "--insecure", NULL };
     struct admin_args args;
     struct dev_up_result result;
 
     (void)snprintf(ports, sizeof(ports), "--port-base=%d", 28000 + (int)getpid() % 400 * 10);
-    args_from(&args, dev_up_flags, global_flags, flag == NULL ? 2 : 3, (const char *const *)words);
+    args_from(&args, dev_up_flags, global_flags, flag == NULL ? 2 : 3 + is_insecure,
+        (const char *const *)words);
     cr_assert_neq(dev_up(&admin, &args, folder, &result), ADMIN_DONE);
     cr_assert_eq(dev_cluster_load(&admin, dir, &cluster, error), STATUS_OK, "%s", error);
     return cluster.advertise;
@@ -69,5 +71,14 @@ Test(dev_up, the_advertised_address_stays)
     cr_assert_str_eq(advertised_after("--advertise=mq.example.com:8081"), "mq.example.com:8081");
     cr_assert_str_eq(advertised_after(NULL), "mq.example.com:8081");
     cr_assert_str_eq(advertised_after("--advertise="), "");
+    cr_assert_str_eq(advertised_after(NULL), "");
+}
+
+Test(dev_up, a_container_needs_consent_and_its_address_does_not_stay)
+{
+    cr_assert_str_eq(advertised_after(NULL), "");
+    cr_assert_str_eq(advertised_after("--container"), "");
+    is_insecure = true;
+    cr_assert(dev_host_of(advertised_after("--container")).is_v4);
     cr_assert_str_eq(advertised_after(NULL), "");
 }

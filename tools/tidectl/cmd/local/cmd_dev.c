@@ -182,7 +182,25 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static int status(struct admin *admin, UNUSED const struct admin_args *args)
+static int check_ready(struct admin *admin, const struct dev_cluster *cluster)
+{
+    struct dev_client client;
+    char reason[256];
+
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        const struct dev_node *node = &cluster->nodes[i];
+
+        if (!dev_node_is_elastic(cluster, node) && !dev_probe_ready(node->http, 1000, reason))
+            return tool_fail(ADMIN_CHECK_FAILED, node->name, "see `tidectl dev logs NODE`",
+                "the node is not ready: %s", reason);
+    }
+    if (dev_client_load(admin, cluster, &client) != STATUS_OK)
+        return tool_fail(ADMIN_CHECK_FAILED, "dev status", "try again in a moment",
+            "`dev up` has not created the instance `default` yet");
+    return ADMIN_DONE;
+}
+
+static int status(struct admin *admin, const struct admin_args *args)
 {
     struct dev_cluster cluster;
 
@@ -198,7 +216,9 @@ static int status(struct admin *admin, UNUSED const struct admin_args *args)
         json_append(nodes, node_json(&cluster.nodes[i], json_at(json_get(answer, "nodes"), i)));
     json_put(object, "nodes", nodes);
     (void)tool_print(admin, columns, object, "nodes");
-    return answer != NULL ? ADMIN_DONE : not_running(&cluster, "dev status");
+    if (answer == NULL)
+        return not_running(&cluster, "dev status");
+    return admin_args_has(args, "check") ? check_ready(admin, &cluster) : ADMIN_DONE;
 }
 
 static int print_environment(struct admin *admin, UNUSED const struct admin_args *args)
@@ -402,6 +422,10 @@ static const struct admin_flag down_flags[] = {
     ADMIN_FLAG(BOOL, "wipe", "", "also delete the directory, with all messages"),
     { 0 },
 };
+static const struct admin_flag status_flags[] = {
+    ADMIN_FLAG(BOOL, "check", "", "exit with 9 if a node is not ready"),
+    { 0 },
+};
 static const struct admin_flag kill_flags[] = {
     ADMIN_FLAG(TEXT, "signal", "NAME", "KILL (default), TERM, STOP or CONT", .choices = "KILL|TERM|STOP|CONT"),
     { 0 },
@@ -429,7 +453,7 @@ const struct tool_command tool_cmd_dev[] = {
         "Stop the cluster gracefully: first compute, then storage, then metadata nodes",
         "tidectl dev down", down_flags, 0, 0),
     TOOL_COMMAND(status, "dev", "status", "", "Show the nodes, their processes and their ports",
-        "tidectl dev status -o json", NULL, 0, 0, .is_view = true),
+        "tidectl dev status -o json", status_flags, 0, 0, .is_view = true),
     TOOL_COMMAND(print_environment, "dev", "env", "",
         "Print the endpoint and the credentials as shell exports", "eval \"$(tidectl dev env)\"",
         NULL, 0, 0),
