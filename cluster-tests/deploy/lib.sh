@@ -58,25 +58,10 @@ on_exit() {
 trap on_exit EXIT
 trap 'exit 130' INT TERM
 
-# Podman with a store of this script's own, and as it works also inside another container: with runc, and with limits that
-# need not be raised.
+# Podman with a store of this script's own.
 own_podman() {
-    cat >"$work/containers.conf" <<END
-[containers]
-default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=1024:1024"]
-http_proxy = false
-[engine]
-runtime = "runc"
-cgroup_manager = "cgroupfs"
-events_logger = "file"
-tmp_dir = "$work/podman/tmp"
-[network]
-network_backend = "netavark"
-network_config_dir = "$work/podman/networks"
-END
-    printf '[storage]\ndriver = "overlay"\ngraphroot = "%s/store"\nrunroot = "%s/run"\n' "$work/podman"{,} >"$work/storage.conf"
+    "$root/cluster-tests/deploy/podman-config" "$work"
     export CONTAINERS_CONF=$work/containers.conf CONTAINERS_STORAGE_CONF=$work/storage.conf
-    chmod 711 "$work"
     has_podman=true
 }
 podman_end() {
