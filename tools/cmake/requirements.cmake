@@ -91,7 +91,7 @@ function(tide_find_requirements)
         separate_arguments(row UNIX_COMMAND "${row}")
         list(POP_FRONT row group kind name minimum)
         # Of the group `build`, CMake needs only the libraries, and only for the tests.
-        if(kind STREQUAL "none" OR (group STREQUAL "build" AND (TIDE_QUICK OR TIDE_PORTABLE OR NOT kind STREQUAL "library")))
+        if(kind STREQUAL "none" OR (group STREQUAL "build" AND (NOT TIDE_TESTS OR TIDE_PORTABLE OR NOT kind STREQUAL "library")))
             continue()
         elseif(name STREQUAL "stdio.h")
             tide_find_header(${name} __GLIBC__ __GLIBC_MINOR__)

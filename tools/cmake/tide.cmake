@@ -112,7 +112,7 @@ function(tide_test name)
     if(NOT A_TIMEOUT)
         set(A_TIMEOUT 1200) # tells a test that hangs; sanitizers are slow
     endif()
-    if(TIDE_QUICK OR TIDE_PORTABLE) # Callers may still add options to the target, but it is never built.
+    if(NOT TIDE_TESTS OR TIDE_PORTABLE) # Callers may still add options to the target, but it is never built.
         add_library(${name} OBJECT EXCLUDE_FROM_ALL ${A_SOURCES})
         return()
     endif()
