@@ -197,6 +197,8 @@ void cold_on_row(struct cold *cold, const struct meta_row *row)
         on_node(cold, row);
     if (row->table != META_TABLE_CLUSTER)
         return;
+    if (cold->detach_index != 0 && row->cluster.bucket.size_bytes == 0)
+        cold->has_uploads = false; /* The last tick saw uploads that the detach has ended. */
     cold->detach_index = row->cluster.detach_index;
     uint64_t hash = checksum_xxh3(row->cluster.bucket);
     uint64_t url_hash = checksum_xxh3(bytes_from_text(cold->settings.url));

@@ -39,6 +39,9 @@ bool cold_upload_is_due(const struct segment *segment)
 {
     const struct segment_cold *state = &segment->cold;
 
+    /* All replicas drop their blocks for an upload, so it must cover what the last one did. */
+    if (state->upload.version != 0 && segment->first > u64_max(state->upload.first, state->trim))
+        return false;
     /* The last few blocks of an idle shard outlive the retention, and so would their objects. */
     return !segment->is_deleted && (state->upload.id == 0 || state->damaged_end != 0) &&
            (state->is_released || segment->sealed_length >= IDLE_BLOCKS_MAX) &&

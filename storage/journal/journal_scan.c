@@ -248,6 +248,19 @@ static void apply_mark(struct journal_scan *scan, const struct journal_entry *en
         segment->health = STORAGE_CORRUPT;
 }
 
+static void apply_trim(struct journal_scan *scan, struct segment *segment, uint64_t first)
+{
+    /* A drop stays complete even if corruption has cost the segment its last blocks. */
+    bool is_drop = segment->cold.has_locator && first == segment->cold.upload.length;
+
+    if (first == JOURNAL_TRIM_ALL)
+        segment_table_remove(scan->table, segment);
+    else if (is_drop)
+        segment_leave_out(scan->table, segment, first, first);
+    else
+        segment_trim(scan->table, segment, u64_min(first, segment->durable));
+}
+
 static MUST_USE enum status apply_skip(
     struct journal_scan *scan, struct segment *segment, const struct journal_entry *entry)
 {
@@ -298,10 +311,8 @@ static MUST_USE enum status apply_entry(struct journal_scan *scan, struct volume
         segment->is_cut = false;
         return STATUS_OK;
     case JOURNAL_TRIM:
-        if (segment != NULL && entry->first == JOURNAL_TRIM_ALL)
-            segment_table_remove(scan->table, segment);
-        else if (segment != NULL)
-            segment_trim(scan->table, segment, u64_min(entry->first, segment->durable));
+        if (segment != NULL)
+            apply_trim(scan, segment, entry->first);
         return STATUS_OK;
     case JOURNAL_MARK:
         apply_mark(scan, entry);

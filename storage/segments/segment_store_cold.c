@@ -66,7 +66,7 @@ void segment_store_cold_drop(struct segment_store *store, struct segment *segmen
 {
     ASSERT(segment_store_cold_is_droppable(store, segment));
     if (segment_store_cold_record(store, segment))
-        segment_store_repair_leave_out(store, segment, segment->base + segment->sealed_length);
+        segment_store_repair_drop_all(store, segment);
 }
 
 /* A trim cannot be undone, because its volumes may have been reused. So the segment is deleted,

@@ -33,9 +33,8 @@ void segment_store_mark(struct segment_store *store, struct segment *segment);
 void segment_store_shards_expect(struct segment_store *store, struct segment_id id);
 void segment_store_copy_forget(struct segment_store *store, struct segment_id id);
 void segment_store_copy_forget_all(struct segment_store *store);
-/* Takes the next step towards having no block below that log position. */
-void segment_store_repair_leave_out(
-    struct segment_store *store, struct segment *segment, uint64_t trim);
+/* Drops all local blocks of a sealed segment. It does nothing while the segment is being written. */
+void segment_store_repair_drop_all(struct segment_store *store, struct segment *segment);
 /* `old` is a copy of a segment that has just left the table. */
 void segment_store_cold_on_deleted(struct segment_store *store, const struct segment *old);
 void segment_store_shards_clear(struct segment_store *store);

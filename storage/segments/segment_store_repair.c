@@ -92,8 +92,7 @@ static void leave_out(
 
 /* Nobody has what was trimmed: the copy goes on behind it. What is here is trimmed first, as ever:
  * in the journal, before its space is used again. */
-void segment_store_repair_leave_out(
-    struct segment_store *store, struct segment *segment, uint64_t trim)
+static void leave_out_trimmed(struct segment_store *store, struct segment *segment, uint64_t trim)
 {
     uint64_t first = u64_min(trim - segment->base, segment->sealed_length);
 
@@ -103,6 +102,24 @@ void segment_store_repair_leave_out(
         segment_store_trim_segment(store, segment, u64_min(first, segment->durable));
     else
         leave_out(store, segment, first, first);
+}
+
+/* A short replica first gets a hole up to the seal, so that `first` moves there in one step. Any
+ * value in between would look like a trim: after an interruption, repair would fetch only the rest,
+ * and the replica would count as whole. */
+void segment_store_repair_drop_all(struct segment_store *store, struct segment *segment)
+{
+    uint64_t length = segment->sealed_length;
+
+    if (!can_leave_out(store, segment))
+        return;
+    if (segment->first == segment->durable) {
+        leave_out(store, segment, length, length);
+        return;
+    }
+    if (segment->durable < length)
+        leave_out(store, segment, segment->first, length);
+    segment_store_trim_segment(store, segment, length);
 }
 
 static bool is_due(
@@ -122,7 +139,7 @@ static bool is_due(
     if (now_ns < segment->repair_ns || fence == NULL || fence->epoch < segment->id.epoch)
         return false; /* its owner was never here */
     if (segment->base + out->index < fence->trim) {
-        segment_store_repair_leave_out(store, segment, fence->trim);
+        leave_out_trimmed(store, segment, fence->trim);
         return false;
     }
     out->given_up = segment_is_given_up(segment, out->index) ? segment->lost_without : 0;

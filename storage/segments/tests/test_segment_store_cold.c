@@ -1,0 +1,60 @@
+/* Goal: an interrupted drop never looks like a trim, because nothing would fetch the dropped blocks
+ * again. Method: a replica drops its blocks, and loses power at a drawn moment. */
+#include <criterion/criterion.h>
+
+#include "storage/segments/segment_store_cold.h"
+#include "storage/segments/segment_store_private.h"
+#include "storage/tests/segment_store_fixture.h"
+
+#define LENGTH 10u
+
+static void begin_drop(struct segment_store_fixture *fixture, struct segment_id id)
+{
+    const struct meta_segment row = { .id = id,
+        .state = META_SEGMENT_SEALED,
+        .length = LENGTH,
+        .is_released = true,
+        .upload = { .id = 1, .version = 1, .length = LENGTH, .index_bytes = 20 } };
+    struct segment_store *store = fixture->store;
+    struct segment *segment = segment_table_find(&store->table, id);
+
+    store->format = 20;
+    store->trusts_bucket = true;
+    segment_store_seal(store, id, LENGTH, 5);
+    segment_store_cold_on_row(store, &row);
+    (void)segment_store_cold_record(store, segment);
+    segment_store_fixture_pass(fixture, 100);
+    segment_store_cold_drop(store, segment);
+}
+
+Test(segment_store_cold, a_short_replica_drops_all_or_nothing)
+{
+    uint32_t dropped_count = 0, kept_count = 0;
+
+    for (uint32_t seed = 0; seed < 100; seed++) {
+        struct fixture_append what = {
+            .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
+        };
+        uint32_t block_count = 1 + seed % LENGTH;
+        struct segment_store_fixture fixture;
+
+        segment_store_fixture_open(&fixture, seed);
+        cr_assert(segment_store_fixture_boot(&fixture));
+        segment_store_fixture_append_some(&fixture, &what, block_count);
+        begin_drop(&fixture, what.segment);
+        segment_store_fixture_pass(&fixture, seed / LENGTH);
+        segment_store_fixture_power_cut(&fixture);
+        cr_assert(segment_store_fixture_boot(&fixture));
+        const struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
+        cr_assert_eq(segment_first_needed(segment), 0, "seed %u", seed);
+        if (segment_is_dropped(segment)) {
+            dropped_count++;
+        } else {
+            cr_assert_eq(segment_has_all(segment), block_count == LENGTH);
+            segment_store_fixture_read_all(&fixture, &what, 0, block_count);
+            kept_count++;
+        }
+        segment_store_fixture_free(&fixture);
+    }
+    cr_assert(dropped_count > 0 && kept_count > 0);
+}
