@@ -89,7 +89,7 @@ struct tls_context *sim_tls_other(struct sim_world *world, enum tls_role role, s
 
 struct tls_context *sim_tls_operator(struct sim_world *world, struct env *env)
 {
-    const struct uuid uuid = { { 0x0E } };
+    const struct uuid uuid = { { 0x0C } }; /* sim_secrets.c revokes 0x0E. */
 
     return sim_tls_is_on(world) ? make_internal(world, env, TLS_ROLE_OPERATOR, uuid) : NULL;
 }

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_caller.h"
+#include "cluster-tests/sim/scenarios/cold/sim_cold.h"
 #include "meta/state/salvage/salvage.h"
 #include "net/proto/layout.h"
 
@@ -636,6 +637,7 @@ const char *sim_tenant_end(
     struct sim_tenant *tenant, uint32_t kept, const char *report, struct sim_tenant_figures *out)
 {
     ASSERT(!tenant->is_ending);
+    sim_cold_mend(tenant->world->cold); /* Readers wait for a forgotten or damaged bucket. */
     tenant->kept = kept;
     tenant->report = report;
     tenant->is_ending = true;

@@ -24,6 +24,8 @@ void sim_cold_look(struct sim_cold *cold);
 /* Injects the faults that are due. Returns when the next one is. */
 uint64_t sim_cold_step(struct sim_cold *cold, uint64_t now_us);
 void sim_cold_heal(struct sim_cold *cold);
+/* The operator follows the runbook: it sets the bucket again, and puts reported objects back. */
+void sim_cold_mend(struct sim_cold *cold);
 /* Damage must be found, and be repaired where a copy exists. Uploads and drops must catch up. All
  * shards must then fail over while the bucket is down. Some runs end with a detach. */
 const char *sim_cold_settle(struct sim_cold *cold);

@@ -146,12 +146,19 @@ static bool can_detach(const struct sim_cold *cold)
     return options->stays_full == 0 && options->turnover == 0 && options->restore == 0;
 }
 
+void sim_cold_mend(struct sim_cold *cold)
+{
+    if (cold == NULL)
+        return;
+    insist(cold, "0s");
+    await(cold, damage_obstacle, PATIENCE_MS);
+}
+
 const char *sim_cold_settle(struct sim_cold *cold)
 {
     if (cold == NULL)
         return NULL;
-    insist(cold, "0s");
-    await(cold, damage_obstacle, PATIENCE_MS);
+    sim_cold_mend(cold);
     for (uint32_t i = 0; i < cold->op->segment_count; i++)
         cold->seal_index = u64_max(cold->seal_index, cold->op->segments[i].seal_index);
     await(cold, drop_obstacle, PATIENCE_MS);

@@ -54,7 +54,8 @@ const char *sim_sleep_end(struct sim_sleep *sleep)
     env_timer_stop(world->operator_env, &sleep->timer);
     if (world->options.restore == 0) /* else the pause is the restore's */
         world->is_pause = false;
-    bool is_judged = options->sleep_ms != 0 && options->faults == 0 && options->drains == 0;
+    bool is_judged = options->sleep_ms != 0 && options->faults == 0 && options->drains == 0 &&
+                     options->stale == 0 && options->survivor == 0;
     return is_judged && sleep->clients->calls_failed > 0
                ? "sends failed, and sleep was all there was"
                : NULL;
