@@ -43,7 +43,7 @@ static void on_released(struct log_command *op)
 }
 
 /* Rewrites waiting messages at the end of the log, so that their old segments can leave the disks.
- * The rate is limited, because a disk that holds only such messages would request this endlessly. */
+ * The rate is limited, because a disk that holds only such messages would ask for it forever. */
 static void carry(struct shard *shard, uint64_t lowest)
 {
     struct shard_cold *cold = &shard->cold;

@@ -33,7 +33,7 @@ void segment_store_mark(struct segment_store *store, struct segment *segment);
 void segment_store_shards_expect(struct segment_store *store, struct segment_id id);
 void segment_store_copy_forget(struct segment_store *store, struct segment_id id);
 void segment_store_copy_forget_all(struct segment_store *store);
-/* Drops all local blocks of a sealed segment. It does nothing while the segment is being written. */
+/* Drops all local blocks of a sealed segment. It does nothing during a write. */
 void segment_store_repair_drop_all(struct segment_store *store, struct segment *segment);
 /* `old` is a copy of a segment that has just left the table. */
 void segment_store_cold_on_deleted(struct segment_store *store, const struct segment *old);
