@@ -16,7 +16,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90 # The first run also fills the caches.
+    timeout-minutes: 120 # The first run also fills the caches.
     container:
       image: debian:12
       # The tests create network namespaces and mount loop devices. --init reaps the nodes that they kill.
@@ -38,6 +38,9 @@ jobs:
           key: ci-${{ github.sha }}
           restore-keys: ci-
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2 # tools/setup takes the tests' S3 server from conda-forge.
+        with:
+          init-shell: none
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v6

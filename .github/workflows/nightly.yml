@@ -22,7 +22,12 @@ jobs:
         with:
           fetch-depth: 0 # The upgrade tests build the previous release.
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2 # tools/setup takes the tests' S3 server from conda-forge.
+        with:
+          init-shell: none
       - run: ./tools/test nightly
+      - if: always()
+        run: ./tools/test nightly --report
       - if: always()
         uses: actions/upload-artifact@v6
         with:
