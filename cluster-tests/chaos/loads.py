@@ -125,7 +125,7 @@ class Official(play.Play):
         return message
 
     def replace_producer(self) -> None:
-        """Some clients take minutes to reopen the stream on which transaction checks arrive (docs/using/clients.md)."""
+        """Some clients take minutes to reopen the stream on which transaction checks arrive (docs/using/client-languages.md)."""
         successor = self.spawn()
         for message in [message for message in self.sent.values() if message.kind == "transaction"]:
             successor.ask("decide", message.body, message.decision)

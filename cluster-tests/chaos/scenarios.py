@@ -102,7 +102,8 @@ def pause(t: Trial) -> None:
     """SIGSTOP of the owner, of the leader and of a storage node. Then the owner is paused again and again."""
     c = t.cluster
     t.official_s = CLASSIC_AFTER_SILENCE
-    # The kernel of a paused node still accepts connections, and Java waits on such a connection without a limit (docs/using/clients.md).
+    # The kernel of a paused node still accepts connections, and Java waits on such a connection without a limit
+    # (docs/using/client-languages.md).
     t.suffer(f.pause(owner := c.owner()), serves=tuple(name for name in t.clients if name != "java"), bound_s=PAUSE_S, seconds=5,
              health=Says({"compute.lost": [owner]}))
     t.suffer(f.pause(c.leader(), t.draw.choice(c.of("storage"))), bound_s=PAUSE_S, seconds=5, health=Says())
