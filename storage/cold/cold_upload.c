@@ -131,14 +131,12 @@ static void commit(struct cold_upload *job)
 
 static void on_verified(struct cold_verify *verify)
 {
-    struct cold *cold = verify->task.cold;
-
-    if (verify->damaged_end != 0 && !BUG(cold->env, upload_not_verified)) {
+    if (verify->damaged_end != 0 && !BUG(verify->task.cold->env, upload_not_verified)) {
         fail(job_of(&verify->task), "the bucket did not return the uploaded bytes");
         return;
     }
-    if (BUG(cold->env, dropped_before_commit)) {
-        cold_segment(cold, &verify->name)->cold.upload = verify->upload;
+    if (BUG(verify->task.cold->env, dropped_before_commit)) {
+        cold_segment(verify->task.cold, &verify->name)->cold.upload = verify->upload;
         finish(&verify->task);
         return;
     }
