@@ -22,7 +22,10 @@ is_due() { # step
     local last
     $nightly || return 0
     read -ra last < <(awk -v step="$1" '$2 == step { last = $0 } END { print last }' "$results")
-    if $resume && [ "${last[4]:-}" = 0 ]; then
+    if ! [[ $1 =~ ^($only)$ ]]; then
+        [ ${#last[@]} -gt 0 ] || record "$1" - - -
+        return 1
+    elif $resume && [ "${last[4]:-}" = 0 ]; then
         passed=$((passed + last[3]))
         return 1
     elif is_out_of_time; then
