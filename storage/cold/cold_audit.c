@@ -115,6 +115,10 @@ static void on_verified(struct cold_verify *verify)
         cold_back_off(cold, segment);
     else
         state->plan.failure_count = 0;
+    /* A listing of damaged objects must not become the expected one. A metadata recovery keeps the
+     * listing but forgets the damage, so later audits would see no difference. */
+    if (verify->damaged_end != 0)
+        verify->upload.listing_sum = state->upload.listing_sum;
     if (verify->depth != COLD_DEPTH_ALL ||
         (!is_news && verify->upload.listing_sum == state->upload.listing_sum)) {
         finish(&verify->task);
