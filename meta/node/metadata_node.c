@@ -453,8 +453,10 @@ static void on_housekeeping(struct env_timer *timer)
     uint64_t durable = store_durable_index(node->store);
     bool is_idle_long = env_now_ns(node->env) >= node->checkpoint_at_ns + CHECKPOINT_IDLE_NS;
 
+    /* The first checkpoint is not delayed. A voter without one answers no watch while there is
+     * no leader, and a recovery needs watches. */
     if (applied >= durable + node->config->checkpoint_entries ||
-        (applied > durable && is_idle_long))
+        (applied > durable && (is_idle_long || durable == 0)))
         metadata_node_checkpoint(node, node->config->snapshot_entries);
     if (node->sm.now != NODE_SERVING)
         return;

@@ -5,6 +5,7 @@
 #include "meta/tests/meta_desk.h"
 #include "net/proto/copies.h"
 #include "net/proto/space.h"
+#include "net/proto/witness.h"
 
 #define SEALED  40u
 #define NODES   5u
@@ -63,6 +64,20 @@ static bool renew_storage(uint8_t node)
     call_begin(&fixture, &call, META_RENEW);
     cr_assert_eq(call_wait(&fixture, &call), STATUS_OK);
     return call.meta.renew_result.is_known;
+}
+
+/* A restarted voter waits until the storage nodes confirm that its data is current. */
+static void vouch(uint8_t node)
+{
+    uint8_t bytes[WITNESS_REPORT_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct call call = { .is_done = false };
+
+    witness_report_encode(&out, &(struct witness_report){ .node = meta_fixture_uuid(FIRST + node),
+                                    .role = META_ROLE_STORAGE });
+    call.meta.payload = writer_slice(&out);
+    call_begin(&fixture, &call, (enum meta_method)WITNESS_REPORT);
+    cr_assert_eq(call_wait(&fixture, &call), STATUS_OK);
 }
 
 static void live_s(uint32_t seconds)
@@ -228,6 +243,8 @@ Test(replicator, the_next_leader_cancels_what_goes_to_a_lost_node)
     meta_fixture_crash(&fixture);
     alive &= ~8u;
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    for (uint8_t node = 0; node < 3; node++)
+        vouch(node);
     live_s(6);
     cr_assert_eq(count_of(3, true), 0);
     add(4);
