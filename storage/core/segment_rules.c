@@ -226,7 +226,11 @@ bool segment_rules_seal(struct segment *segment, uint64_t length, uint64_t index
     *is_short = false;
     if (segment->sealed_length != SEGMENT_OPEN && index <= segment->seal_index)
         return false;
-    if (length < segment->lac) { /* deleted only by trim */
+    /* An accepted loss seals a segment at its first corrupt block. If that seal were ignored, the
+     * segment would stay open and corrupt until the retention ends. */
+    bool ends_at_damage =
+        segment->health == STORAGE_CORRUPT && segment_valid_length(segment) <= length;
+    if (length < segment->lac && !ends_at_damage) { /* deleted only by trim */
         *is_short = true;
         return false;
     }

@@ -43,5 +43,5 @@ MUST_USE enum status segment_rules_fence(struct segment_table *table,
     const struct storage_fence_part *part, const struct segment_limits *limits,
     struct segment_accepted *accepted);
 /* A SEALED of meta's: true if it changed something; false and *is_short if it would cut below a LAC
- * seen of that segment (then it is ignored). */
+ * seen of that segment (then it is ignored), unless corruption has already cut it there. */
 bool segment_rules_seal(struct segment *segment, uint64_t length, uint64_t index, bool *is_short);

@@ -145,6 +145,35 @@ Test(store, rot_of_the_last_commit_ruling_1_7)
     }
 }
 
+Test(store, the_seal_of_an_accepted_loss_ends_the_corruption)
+{
+    struct fixture_append what = { .segment = fixture_segment(1, 1, 1), .count = 1 };
+    struct segment_store_fixture fixture;
+    struct storage_metrics gauges;
+    uint32_t count;
+
+    segment_store_fixture_open(&fixture, 3);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    segment_store_fixture_append_some(&fixture, &what, 5);
+    const struct fixture_append damaged = what;
+    segment_store_fixture_append_some(&fixture, &what, 5);
+    rot_last_block(&fixture, &damaged);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    segment_store_seal(fixture.store, what.segment, 3, 7);
+    cr_assert_eq(fixture.store->stats.seals_ignored, 1, "this seal cuts off an intact block");
+    segment_store_seal(fixture.store, what.segment, 4, 8);
+    for (unsigned boot = 0; boot < 3; boot++) {
+        segment_store_fixture_pass(&fixture, 100);
+        segment_store_metrics(fixture.store, &gauges);
+        cr_assert_eq(gauges.corrupt_segments, 0, "boot %u", boot);
+        segment_store_fixture_read_all(&fixture, &what, 0, 4);
+        cr_assert_neq(segment_store_fixture_read(&fixture, &what, 5, &count), STATUS_OK);
+        segment_store_fixture_power_cut(&fixture);
+        cr_assert(segment_store_fixture_boot(&fixture));
+    }
+    segment_store_fixture_free(&fixture);
+}
+
 /* The only replica is sealed by meta above what the boot found: the tail was acknowledged. */
 Test(store, a_seal_of_the_only_replica_proves_its_tail)
 {

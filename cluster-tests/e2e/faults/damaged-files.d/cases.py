@@ -276,6 +276,7 @@ class Cluster:
     sent: dict[str, set[str]] = field(default_factory=lambda: {"small": set(), "large": set()})  # acknowledged ids by topic
     options: list[str] = field(default_factory=list)
     groups: int = 0
+    truncated: dict[Path, int] = field(default_factory=dict)  # with the size that was left
 
     def run(self, *words: str) -> subprocess.CompletedProcess[str]:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMQ_")}
@@ -340,7 +341,11 @@ class Cluster:
             for shard in self.lost_shards():
                 self.run("shard", "accept-loss", shard, "--yes", "--timeout", "30s")
             return is_whole and self.run("cluster", "health").returncode == 0
-        wait_for("the loss cannot be accepted", settled)
+        try:
+            wait_for("the loss cannot be accepted", settled)
+        except Failure as failure:
+            scrub = self.run("storage", "scrub", "--all")
+            raise Failure(f"{failure}: {scrub.stdout}{scrub.stderr}{self.run('cluster', 'health').stdout}") from None
         self.groups += 1
         self.sent = {topic: self.receive(topic, len(ids)) if ids else ids for topic, ids in self.sent.items()}
 
@@ -572,6 +577,11 @@ def prepare(case: Case) -> None:
     if touches_messages(case):
         wait_for("the node is seen as lost", lambda: {"node": node.name, "state": "lost"} in [
             {"node": row["node"], "state": row["state"]} for row in cluster.ctl("storage", "list")])
+    if touches_messages(case) and cluster.copies > 1:
+        # An earlier case may have truncated a volume. Its blocks are repaired, but a refusal could name it instead of this case's file.
+        for volume in (node.data / "journal").glob("*.vol"):
+            if volume in cluster.truncated and volume.stat().st_size == cluster.truncated.pop(volume):
+                volume.unlink()
     if case.kind != "older":
         case.path = node.path(case.file)
     copy(case.saved, case.good)
@@ -615,6 +625,8 @@ def run_case(case: Case, outcomes: list[str]) -> str:
     cluster, node = case.cluster, case.node
     prepare(case)
     DAMAGE[case.kind](case)
+    if case.kind == "truncated":
+        cluster.truncated[case.path] = case.path.stat().st_size
     if touches_messages(case):  # a running owner would still know where the log ends
         cluster.nodes["compute-1"].kill()
     node.start()
