@@ -117,6 +117,8 @@ void segment_store_repair_drop_all(struct segment_store *store, struct segment *
         leave_out(store, segment, length, length);
         return;
     }
+    if (BUG(store->env, dropped_in_two_steps))
+        length = u64_min(length, segment->durable);
     if (segment->durable < length)
         leave_out(store, segment, segment->first, length);
     segment_store_trim_segment(store, segment, length);

@@ -2,6 +2,7 @@
 #include "cluster-tests/sim/harness/sim_watch.h"
 
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/cold/sim_cold.h"
 #include "compute/ownership.h"
 #include "compute/shard/shard_private.h"
 #include "meta/node/metadata_node_private.h"
@@ -235,7 +236,8 @@ static void look(void *context)
     bool can_roll = is_quiet &&
                     2 * voters < (world->options.voters != 0 ? 1 : world->options.meta) &&
                     storages + world->options.quorum <= world->options.storage;
-    if (!is_quiet || voters + storages + count_down(world, SIM_COMPUTE) > 0)
+    if (!is_quiet || voters + storages + count_down(world, SIM_COMPUTE) > 0 ||
+        sim_cold_is_forgotten(world->cold))
         watch->calm_ns = 0;
     else if (watch->calm_ns == 0)
         watch->calm_ns = now_ns;

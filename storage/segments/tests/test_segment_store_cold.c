@@ -58,3 +58,29 @@ Test(segment_store_cold, a_short_replica_drops_all_or_nothing)
     }
     cr_assert(dropped_count > 0 && kept_count > 0);
 }
+
+Test(segment_store_cold, a_drop_stays_complete_after_corruption)
+{
+    for (uint32_t block_count = 2; block_count <= LENGTH; block_count++) {
+        struct fixture_append what = {
+            .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
+        };
+        struct segment_store_fixture fixture;
+
+        segment_store_fixture_open(&fixture, block_count);
+        cr_assert(segment_store_fixture_boot(&fixture));
+        segment_store_fixture_append_some(&fixture, &what, block_count);
+        uint32_t last = segment_store_fixture_place(&fixture, &what, block_count - 1).row.position;
+        begin_drop(&fixture, what.segment);
+        segment_store_fixture_pass(&fixture, 100);
+        segment_store_fixture_power_cut(&fixture);
+        /* Without the entry's header, recovery does not learn that the last block existed. */
+        cr_assert_eq(
+            env_sim_disk_rot(fixture.node, "journal/00000001.vol", last - 32, 64, 200), STATUS_OK);
+        cr_assert(segment_store_fixture_boot(&fixture));
+        const struct segment *segment = segment_table_find(&fixture.store->table, what.segment);
+        cr_assert(segment_is_dropped(segment), "%u blocks", block_count);
+        cr_assert_eq(segment_first_needed(segment), 0);
+        segment_store_fixture_free(&fixture);
+    }
+}

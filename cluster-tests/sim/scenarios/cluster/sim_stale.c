@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_nemesis.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_tenant.h"
+#include "cluster-tests/sim/scenarios/cold/sim_cold.h"
 #include "compute/ownership.h"
 #include "meta/node/metadata_node_private.h"
 #include "storage/segments/segment_store.h"
@@ -365,6 +366,9 @@ static const struct metadata_node *attend(struct sim_stale *stale, bool may_reco
 
         if (leader != NULL && !stale->is_calling && !may_be_unnoticed(world))
             return leader;
+        /* Stale metadata can name a checkpoint that is only in a bucket which it has forgotten. */
+        if (leader != NULL && !stale->is_calling)
+            sim_cold_set_again(world->cold);
         struct sim_node *kept = may_recover ? alarmed_voter(world) : NULL;
         if (kept != NULL)
             recover(stale, kept);

@@ -77,6 +77,18 @@ void sim_cold_command(struct sim_cold *cold, const char *keep_local)
     sim_program_start(&cold->tidectl, run_command);
 }
 
+bool sim_cold_is_forgotten(const struct sim_cold *cold)
+{
+    return cold != NULL && cold->world->options.stale != 0 && cold->ledger.has_drops &&
+           !cold->ledger.has_bucket;
+}
+
+void sim_cold_set_again(struct sim_cold *cold)
+{
+    if (sim_cold_is_forgotten(cold) && !sim_program_runs(&cold->tidectl))
+        sim_cold_command(cold, "0s");
+}
+
 static void operate(struct sim_cold *cold)
 {
     static const char *const keep_locals[] = { "0s", "0s", "0s", "3s", "1h" };

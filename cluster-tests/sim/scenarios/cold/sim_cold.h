@@ -24,6 +24,10 @@ void sim_cold_look(struct sim_cold *cold);
 /* Injects the faults that are due. Returns when the next one is. */
 uint64_t sim_cold_step(struct sim_cold *cold, uint64_t now_us);
 void sim_cold_heal(struct sim_cold *cold);
+/* Returns true if stale metadata has forgotten a bucket that has the only copy of some blocks. */
+bool sim_cold_is_forgotten(const struct sim_cold *cold);
+/* Starts `bucket set` for such a bucket, as the runbook advises, and does not wait. */
+void sim_cold_set_again(struct sim_cold *cold);
 /* The operator follows the runbook: it sets the bucket again, and puts reported objects back. */
 void sim_cold_mend(struct sim_cold *cold);
 /* Damage must be found, and be repaired where a copy exists. Uploads and drops must catch up. All

@@ -126,10 +126,13 @@ static void look_at_voter(struct sim_cold_ledger *ledger, uint32_t place)
     struct store *store =
         is_up(node, SIM_META) && node->voter->sm.now == NODE_SERVING ? node->voter->store : NULL;
     uint64_t applied = store == NULL ? 0 : store_applied_index(store);
+    struct meta_row row;
 
+    if (store != NULL && applied != ledger->applied[place] &&
+        store_get(store, store_scratch(store), META_TABLE_CLUSTER, 1, 0, &row) == STATUS_OK)
+        ledger->has_bucket = row.cluster.bucket.size_bytes > 0;
     for (uint32_t i = 0; applied != ledger->applied[place] && i < ledger->count; i++) {
         struct sim_cold_upload *upload = &ledger->uploads[i];
-        struct meta_row row;
 
         if (!upload->is_pending)
             continue;
@@ -145,12 +148,24 @@ static void look_at_voter(struct sim_cold_ledger *ledger, uint32_t place)
     ledger->applied[place] = applied;
 }
 
+/* With a retention, a restarted replica can be ahead of the trim that it knows. */
+static bool is_partly_dropped(const struct sim_cold_ledger *ledger, const struct segment *segment)
+{
+    const struct segment_cold *cold = &segment->cold;
+
+    return ledger->op->world->options.retention_s == 0 && cold->upload.version != 0 &&
+           segment_first_needed(segment) > u64_max(cold->upload.first, cold->trim);
+}
+
 static void look_at_drops(struct sim_cold_ledger *ledger, const struct segment_store *store)
 {
     for (const struct segment *segment = store->table.segments; segment != NULL;
         segment = (const struct segment *)segment->hh.next) {
         const struct segment_cold *cold = &segment->cold;
 
+        if (!segment->is_deleted && is_partly_dropped(ledger, segment))
+            sim_cold_ledger_fail(ledger, "shard %" PRIu64 " seq %u is only partly dropped",
+                segment->id.shard.value, segment->id.seq);
         if (segment->is_deleted || cold->upload.id == 0 || !segment_is_dropped(segment) ||
             segment_first_needed(segment) >= cold->upload.length)
             continue;
@@ -160,7 +175,7 @@ static void look_at_drops(struct sim_cold_ledger *ledger, const struct segment_s
             sim_cold_ledger_fail(ledger,
                 "blocks were dropped, but " NAME_FORMAT " is not committed", NAME(upload->name));
         ledger->figures.dropped += !upload->is_dropped;
-        upload->is_dropped = true;
+        upload->is_dropped = ledger->has_drops = true;
     }
 }
 
@@ -181,6 +196,7 @@ void sim_cold_ledger_look(struct sim_cold_ledger *ledger)
 
     for (uint32_t i = 0; i < world->count; i++)
         look_at_voter(ledger, i);
+    ledger->has_drops &= !is_due;
     for (uint32_t i = 0; is_due && i < world->count; i++) {
         const struct sim_node *node = &world->nodes[i];
         const struct segment_store *store = sim_cold_ledger_store(node);

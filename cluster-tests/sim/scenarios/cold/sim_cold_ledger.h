@@ -1,6 +1,7 @@
 /* Follows each upload of a run, and checks these invariants:
  *
  *  - A replica drops blocks only for an upload that the metadata has committed.
+ *  - A replica drops all blocks of a segment, or none.
  *  - No waiting timer or open transaction is in a released segment.
  *  - An object is deleted only a grace period after its upload was condemned.
  *  - A condemned upload is never needed again. */
@@ -34,6 +35,8 @@ struct sim_cold_ledger {
     uint32_t count;
     uint64_t applied[SIM_NODES_OF_CLUSTER]; /* each voter's index at the last look; 0: down */
     uint64_t look_ms;                       /* when the other nodes are checked next */
+    bool has_bucket;                        /* in the state that a voter has applied last */
+    bool has_drops;                         /* at the last look */
     struct sim_cold_figures figures;
     char wrong[240]; /* the first violation */
 };
