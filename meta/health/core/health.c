@@ -155,6 +155,9 @@ static void judge_shard(struct health_judge *judge, const struct health_shard *s
 {
     const struct health_node *desired = health_node_of(judge->facts, shard->row.desired);
     const struct health_node *awaited = health_node_of(judge->facts, shard->awaited);
+    const struct health_node *owner = health_node_of(judge->facts, shard->row.owner.node);
+    /* The assigned node reports nothing while it has not heard of the shard. */
+    bool is_orphan = owner != NULL && !health_is_there(owner);
     char text[NAME_BYTES_MAX + 16];
 
     SAY(text, "%.*s-s%u", TEXT(shard->instance->name), shard->row.number);
@@ -189,7 +192,7 @@ static void judge_shard(struct health_judge *judge, const struct health_shard *s
                     : "Keep all data directories. Stop the storage node whose data is wrong, and "
                       "remove it. This command shows what each replica has:");
         COMMAND(judge, "tidectl shard accept-loss %s --dry-run", text);
-    } else if (shard->state != 0 && shard->state != SHARD_REPORT_SERVES) {
+    } else if (shard->state == 0 ? is_orphan : shard->state != SHARD_REPORT_SERVES) {
         FIND(judge, HEALTH_SHARD_CLOSED, name,
             "%.*s has not opened this shard, so its requests wait or fail.",
             TEXT(desired->row.name));

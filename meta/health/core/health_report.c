@@ -41,6 +41,10 @@ static bool was_there(const struct health_report *first, const struct health_fin
     for (uint32_t i = 0; i < first->count; i++) {
         const struct health_finding *before = &first->findings[i];
 
+        /* Without a compute node no shard serves, and the report does not list them. */
+        if (before->kind == HEALTH_NO_COMPUTE &&
+            health_rules[finding->kind].about == HEALTH_ABOUT_SHARD)
+            return true;
         if (before->kind == HEALTH_NO_LEADER || /* that look saw nothing else */
             (strcmp(before->subject, finding->subject) == 0 &&
                 (before->kind == finding->kind || finding->subject[0] != 0)))

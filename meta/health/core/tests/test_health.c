@@ -303,6 +303,8 @@ static struct meta_group paused;
     X(provisioner, facts.is_provisioner_late = true, "compute.provisioner_fails",                  \
         "$ tidectl compute list")                                                                  \
     X(no_owner, shards[0].row.desired = GONE, "shard.no_owner:shop-s0", "$ tidectl compute list")  \
+    X(not_taken_over, (LOSE(C2), shards[0].row.owner.node = nodes[C2].row.uuid),                   \
+        "shard.closed:shop-s0 compute.lost:c2", "a$ journalctl -u tidemq-compute -n 100")          \
     X(asleep, (shards[0].row.desired = GONE, shards[0].row.is_asleep = true), "", "")              \
     X(closed, shards[0].state = SHARD_REPORT_OPENS, "shard.closed:shop-s0",                        \
         "a$ journalctl -u tidemq-compute -n 100")                                                  \
@@ -509,6 +511,22 @@ Test(health, what_passes_counts_only_if_it_is_seen_twice)
     cr_assert_eq(report.count, 2);
     cr_assert_eq(report.findings[0].kind, HEALTH_DISK_FAILED);
     cr_assert_eq(report.findings[1].kind, HEALTH_COMPUTE_LOST);
+}
+
+Test(health, a_shard_that_is_closed_after_no_compute_node_served_counts)
+{
+    static struct health_report first;
+
+    make_well();
+    LOSE(C1);
+    LOSE(C2);
+    health_judge(&facts, &first);
+    make_well();
+    shards[0].state = SHARD_REPORT_OPENS;
+    health_judge(&facts, &report);
+    health_confirm(&first, &report);
+    cr_assert_eq(report.count, 1);
+    cr_assert_eq(report.findings[0].kind, HEALTH_SHARD_CLOSED);
 }
 
 Test(health, at_the_limit_the_least_severe_are_left_out)
