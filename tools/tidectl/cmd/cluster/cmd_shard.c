@@ -29,6 +29,10 @@ static struct json_value *segment_json(
     for (uint8_t i = 0; i < segment->replica_count; i++)
         json_append_bytes(replicas, admin_view_node_name(view, segment->replicas[i]));
     json_put(object, "replicas", replicas);
+    if (segment->upload.id != 0) {
+        json_put_u64(object, "uploadedBytes", segment->upload.size_bytes);
+        json_put_bool(object, "released", segment->is_released);
+    }
     return object;
 }
 
