@@ -13,7 +13,7 @@ import faults
 import hardware
 from bucket import BUCKET, Proxy, Server
 from cluster import Cluster
-from lab import until
+from lab import Failure, until
 
 CATCH_UP_S = 120
 FINAL_OUTAGE_S = 6  # shorter than the generator's patience
@@ -48,7 +48,10 @@ class Bucket:
         until("all sealed segments are uploaded", lambda: self.count("waitingBytes") == 0, CATCH_UP_S * self.cluster.gates)
 
     def await_drops(self, size: int) -> None:
-        until(f"{size:,} bytes are dropped", lambda: self.count("droppedBytes") >= size, CATCH_UP_S * self.cluster.gates)
+        try:
+            until(f"{size:,} bytes are dropped", lambda: self.count("droppedBytes") >= size, CATCH_UP_S * self.cluster.gates)
+        except Failure as failure:
+            raise Failure(f"{failure}: {self.cluster.ask('bucket', 'status')['nodes']}") from None
 
     # ---- faults ----
 

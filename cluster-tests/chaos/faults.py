@@ -155,6 +155,10 @@ def ring(nodes: list[Node]) -> Fault:
     return firewall(f"a ring of majorities: {names(nodes)}", rules)
 
 
+# A reset can close only the server's end of a new connection. Java then waits for the server's first frame until its keepalive at 300 s.
+JAVA_AFTER_RESETS = {"java": 330.0}
+
+
 def resets(percent: int) -> Fault:
     return firewall(f"{percent} % of TCP segments are answered with a reset",
                     [f"tcp flags & rst == 0 numgen random mod 100 < {percent} reject with tcp reset"], "prerouting")

@@ -124,16 +124,24 @@ class Official(play.Play):
                          "" if answer.ok else " ".join(answer.words)[:300] or "error"))
         return message
 
+    def decide(self, message: play.Sent, decision: str) -> None:
+        super().decide(message, decision)
+        for successor in self.agents[1:]:  # A check may reach any producer.
+            successor.ask("decide", message.body, message.decision)
+
     def replace_producer(self) -> None:
         """Some clients take minutes to reopen the stream on which transaction checks arrive (docs/using/client-languages.md)."""
+        if self.language in play.KEEPS_ITS_STREAM:
+            return
         successor = self.spawn()
-        for message in [message for message in self.sent.values() if message.kind == "transaction"]:
+        for message in [message for message in list(self.sent.values()) if message.kind == "transaction" and message.decided_us]:
             successor.ask("decide", message.body, message.decision)
         self.start_client(successor, "producer", self.topics["transaction"])
 
     def finish(self) -> list[Path]:
         self.is_flowing = False
         began, patience_s = time.monotonic(), 45 * min(self.cluster.cluster.gates, 4)
+        agent_count = len(self.agents)
         try:
             self.until(lambda: any(thread.is_alive() for thread in self.flows) and "its last sends")
             while True:
@@ -142,7 +150,7 @@ class Official(play.Play):
                     if not self.outstanding() or waited_s > patience_s or self.trouble:
                         return self.write_histories()
                 is_unchecked = waited_s > 6 and any(message.is_open() for message in self.sent.values())
-                if is_unchecked and self.language not in play.KEEPS_ITS_STREAM and len(self.agents) == 1:
+                if is_unchecked and len(self.agents) == agent_count:
                     self.replace_producer()
                 time.sleep(0.3)
         except (play.Stuck, Ended) as error:

@@ -284,6 +284,9 @@ class Trial:
         """The first kill seals every segment. The second one empties every cache, after the disks have dropped those segments."""
         if self.bucket:
             self.suffer(kill(*self.cluster.of("compute")), serves=False, seconds=0)
+            for load in self.loads.values():
+                if isinstance(load, Official):  # An unchecked transaction keeps all later blocks of its shard on the disks.
+                    load.replace_producer()
             self.bucket.await_cold()
             self.suffer(kill(*self.cluster.of("compute"), *self.cluster.of("storage")), serves=False, seconds=0)
 
