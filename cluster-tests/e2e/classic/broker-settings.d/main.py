@@ -26,7 +26,8 @@ def plain_drafts(case, number):
 def pause(case):
     """a paused group gets nothing by either protocol while another goes on, and everything after the resume"""
     case.create_topic()
-    kinds = ("push", "orderly", "lite") if case.agent.is_java else ("push", "orderly")
+    has_lite = case.agent.is_java and case.agent.client != "4.5.2"  # The lite pull consumer came with 4.6.
+    kinds = ("push", "orderly", "lite") if has_lite else ("push", "orderly")
     paused = {f"{case.name}-{kind}": case.consumer(kind, group=f"{case.name}-{kind}") for kind in kinds}
     paused[f"{case.name}-grpc"] = case.consumer(agent=case.run.new_agent("grpc"), group=f"{case.name}-grpc")
     other, producer = case.consumer(), case.producer()
