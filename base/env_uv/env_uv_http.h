@@ -9,7 +9,7 @@ void env_uv_http_start(struct env *env);
 void env_uv_http_stop(struct env *env);
 
 /* Returns the file with the authorities that this host trusts, or NULL. libcurl's own default is
- * fixed when it is built, so it does not fit the hosts on which the portable archive runs. */
+ * a path of the build machine, which the hosts that run the portable archive may not have. */
 const char *env_uv_http_system_ca(void);
 /* Puts authorities into a file in memory. Returns a descriptor that the caller closes, or -1. */
 int env_uv_http_ca_open(const char *ca_pem);
