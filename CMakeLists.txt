@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.22)
-project(tidemq VERSION 0.20.0 LANGUAGES C)
+project(tidemq VERSION 0.20.1 LANGUAGES C)
 
 # Options. TIDE_SANITIZE: "", address (with undefined), thread. TIDE_FUZZ wants clang.
 set(TIDE_SANITIZE "" CACHE STRING "address or thread; empty for none")
