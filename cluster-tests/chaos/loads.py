@@ -148,6 +148,7 @@ class Official(play.Play):
                 waited_s = time.monotonic() - began
                 with self.lock:
                     if not self.outstanding() or waited_s > patience_s or self.trouble:
+                        self.describe_backlog()
                         return self.write_histories()
                 is_unchecked = waited_s > 6 and any(message.is_open() for message in self.sent.values())
                 if is_unchecked and len(self.agents) == agent_count:
@@ -157,6 +158,16 @@ class Official(play.Play):
             raise Failure(f"{self.language}: {error}") from error
         finally:
             self.stop()
+
+    def describe_backlog(self) -> None:
+        """A history cannot distinguish a lost message from a slow consumer, but the lag and the client's errors can."""
+        if not (what := self.outstanding()):
+            return
+        print(f"# {self.language} still waits for {what}")
+        for kind, answer in self.lost_receives[-3:]:
+            print(f"# a receive of {kind} failed {time.time() - answer.t1 / 1e6:.0f} s ago: {' '.join(answer.words)[:300]}")
+        for group in itertools.starmap(self.group, itertools.product(self.topics, self.consumers)):
+            (self.cluster.folder / f"{group}-lag.json").write_text(self.cluster.cluster.tidectl("group", "show", group).stdout)
 
     def write_histories(self) -> list[Path]:
         if self.trouble:
