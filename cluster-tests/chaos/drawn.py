@@ -79,7 +79,9 @@ def combine(t: Trial, operation_kind: str) -> None:
     kinds = [kind for kind in NODE_FAULTS if kind not in CONTROLLERS or cgroup_parent(CONTROLLERS[kind])] + list(NETWORK_FAULTS)
     chosen = [t.bucket.drawn_fault(t.draw)] if t.bucket and t.draw.random() < BUCKET_FAULT_CHANCE else []
     kinds = t.draw.sample(kinds, t.draw.choice((2, 2, 3)))
-    t.official_s = faults.JAVA_AFTER_RESETS if "resets" in kinds else {}
+    t.official_s = {}
+    if "resets" in kinds:
+        t.expect_resets()
     for kind in kinds:
         free = [node for node in t.cluster.but(*busy) if node.role != "compute" or not kind.startswith("disk")]
         if kind in NETWORK_FAULTS:

@@ -94,6 +94,7 @@ class Official(play.Play):
     def __init__(self, language: str, servers: Servers, has_push: bool, record: Recorder) -> None:
         super().__init__(language, servers)
         self.record, self.consumers = record, ("simple", "push") if has_push else ("simple",)
+        self.reconnect_s = 0.0  # how long a connection may stay unusable after the last fault
         del self.topics["poison"]
         for kind, topic in self.topics.items():
             servers.cluster.ask("topic", "create", topic, "--type", kind, "--queues", 4)
@@ -140,14 +141,14 @@ class Official(play.Play):
 
     def finish(self) -> list[Path]:
         self.is_flowing = False
-        began, patience_s = time.monotonic(), 45 * min(self.cluster.cluster.gates, 4)
+        began, patience_s = time.time(), 45 * min(self.cluster.cluster.gates, 4)
         agent_count = len(self.agents)
         try:
             self.until(lambda: any(thread.is_alive() for thread in self.flows) and "its last sends")
             while True:
-                waited_s = time.monotonic() - began
+                waited_s = time.time() - began
                 with self.lock:
-                    if not self.outstanding() or waited_s > patience_s or self.trouble:
+                    if not self.outstanding() or waited_s > patience_s + self.unconnected_s(began) or self.trouble:
                         self.describe_backlog()
                         return self.write_histories()
                 is_unchecked = waited_s > 6 and any(message.is_open() for message in self.sent.values())
@@ -158,6 +159,11 @@ class Official(play.Play):
             raise Failure(f"{self.language}: {error}") from error
         finally:
             self.stop()
+
+    def unconnected_s(self, since: float) -> float:
+        """Each receive that waits for a connection costs a simple consumer its whole timeout, so the consumer falls behind."""
+        ends = [answer.t1 / 1e6 for _, answer in self.lost_receives if "waiting_for_connection" in " ".join(answer.words)]
+        return min(max([since, *ends]) - since, self.reconnect_s)
 
     def describe_backlog(self) -> None:
         """A history cannot distinguish a lost message from a slow consumer, but the lag and the client's errors can."""

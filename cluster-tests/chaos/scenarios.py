@@ -224,7 +224,7 @@ def resets(t: Trial) -> None:
     """A storm of TCP resets, and a node whose death leaves half-open connections. No descriptor may leak."""
     c = t.cluster
     before = {node: abuse.descriptors(node) for node in c.nodes}
-    t.official_s = f.JAVA_AFTER_RESETS
+    t.expect_resets()
     t.suffer(f.resets(2))
     t.official_s = JAVA_AFTER_SILENCE | CLASSIC_AFTER_SILENCE
     t.suffer(f.hide_closes(owner := c.owner()), f.kill(owner))

@@ -21,7 +21,7 @@ from churn_load import Churn
 from classic_load import Classic
 from cluster import Cluster, Shape
 from cold_storage import Bucket
-from faults import Fault, kill
+from faults import JAVA_AFTER_RESETS, Fault, kill
 from lab import Failure, until
 from loads import BUILT, CHURN, CLASSIC, ROOT, Generator, Official, Operators, Servers, background
 from verdicts import ANY_NODE_S, GENERATOR, OFFICIAL_S, SHARD_LANE, Health, Says, Send, longest_gap, unreported_stalls
@@ -158,6 +158,11 @@ class Trial:
 
     def bound_of(self, client: str, bound_s: float) -> float:
         return (bound_s if client == GENERATOR else self.official_s.get(client, OFFICIAL_S)) * self.gates
+
+    def expect_resets(self) -> None:
+        self.official_s = JAVA_AFTER_RESETS
+        if isinstance(java := self.loads.get("java"), Official):
+            java.reconnect_s = JAVA_AFTER_RESETS["java"]
 
     def await_sends(self, clients: tuple[str, ...], start: float, since: float, bound_s: float) -> dict[str, float]:
         """Waits until each lane of `clients` has sent after `since`, or has exceeded its bound. Returns the longest gaps since `start`."""
