@@ -49,6 +49,19 @@ Test(voter, answers_survive_every_kind_of_stop)
     meta_fixture_deinit(&fixture);
 }
 
+/* A recovery from a copy of the directory needs a checkpoint, however young the cluster was. */
+Test(voter, the_first_checkpoint_is_not_delayed)
+{
+    struct meta_fixture fixture;
+
+    meta_fixture_init(&fixture, 1);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + UINT64_C(1000000000));
+    cr_assert_gt(store_durable_index(fixture.voter->store), 0);
+    meta_fixture_close(&fixture);
+    meta_fixture_deinit(&fixture);
+}
+
 /* The refusal says what is wrong, and ends with the remedy for a voter. */
 static void expect_reason(const struct meta_fixture *fixture, const char *words)
 {
