@@ -13,6 +13,7 @@
 #define RING_COUNT   4
 #define SAMPLE_COUNT 41
 
+static_assert(SAMPLE_COUNT < 64, "a point has a bit for each sample");
 static_assert(sizeof(struct traffic_filter) == 24, "a part of the format");
 static_assert(sizeof(struct traffic_figures) == 512, "a part of the format");
 
@@ -36,10 +37,17 @@ struct history_key {
     uint64_t topic, group;
 };
 
+/* Samples with the same value share a point, so a quiet counter takes little memory. */
+struct point {
+    uint64_t samples; /* one bit for each */
+    uint64_t messages, bytes;
+};
+
 struct history {
     struct history_key key;
-    uint64_t round; /* in which its counter was last seen */
-    uint64_t messages[SAMPLE_COUNT + 1], bytes[SAMPLE_COUNT + 1];
+    uint64_t round;       /* in which its counter was last seen */
+    struct point *points; /* owned; oldest first. A sample without a point is 0. */
+    uint32_t point_count;
     UT_hash_handle hh;
 };
 
@@ -48,7 +56,7 @@ struct traffic {
     struct history *histories; /* at most TRAFFIC_ROWS_MAX between two rounds */
     uint64_t round;
     uint64_t periods[RING_COUNT]; /* of each ring's newest sample; 0: it has none */
-    unsigned due_rings;           /* bits, during a round */
+    uint64_t taken, shifted; /* during a round: the due rings' newest samples, and their others */
     uint64_t times_ms[SAMPLE_COUNT + 1];
 };
 
@@ -71,19 +79,51 @@ static struct history *find_history(struct traffic *traffic, struct history_key 
 static void drop_history(struct traffic *traffic, struct history *history)
 {
     HASH_DEL(traffic->histories, history);
+    mem_free(traffic->options.env->mem, history->points);
     mem_free(traffic->options.env->mem, history);
 }
 
-static void push_sample(const struct traffic *traffic, uint64_t *samples, uint64_t value)
+static struct point window_start(const struct history *history, unsigned window)
 {
-    for (unsigned i = 0; i < RING_COUNT; i++) {
-        uint64_t *newest = samples + rings[i].first;
-
-        if ((traffic->due_rings & 1u << i) == 0)
-            continue;
-        memmove(newest + 1, newest, (rings[i].count - 1) * sizeof(*newest));
-        *newest = value;
+    for (uint32_t i = history == NULL ? 0 : history->point_count; i-- > 0;) {
+        if ((history->points[i].samples >> window_samples[window] & 1) != 0)
+            return history->points[i];
     }
+    return (struct point){ 0 };
+}
+
+static void push_sample(
+    const struct traffic *traffic, struct history *history, const struct metering_counter *counter)
+{
+    struct point newest = { traffic->taken, counter->message_count, counter->body_bytes };
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < history->point_count; i++) {
+        struct point point = history->points[i];
+
+        point.samples = (point.samples & ~(traffic->taken | traffic->shifted)) |
+                        (point.samples << 1 & traffic->shifted);
+        if (point.messages == newest.messages && point.bytes == newest.bytes)
+            newest.samples |= point.samples;
+        else if (point.samples != 0)
+            history->points[count++] = point;
+    }
+    ASSERT(count < SAMPLE_COUNT);
+    if (history->point_count != count + 1)
+        history->points = (struct point *)mem_realloc(
+            traffic->options.env->mem, history->points, (count + 1) * sizeof(newest));
+    history->points[count] = newest;
+    history->point_count = count + 1;
+}
+
+static void advance_ring(struct traffic *traffic, const struct ring *ring)
+{
+    uint64_t *newest_ms = traffic->times_ms + ring->first;
+
+    memmove(newest_ms + 1, newest_ms, (ring->count - 1) * sizeof(*newest_ms));
+    *newest_ms = env_now_ms(traffic->options.env);
+    traffic->taken |= UINT64_C(1) << ring->first;
+    traffic->shifted |= ((UINT64_C(1) << ring->count) - 2) << ring->first;
 }
 
 static void sample_counter(const struct metering_counter *counter, void *context)
@@ -97,8 +137,7 @@ static void sample_counter(const struct metering_counter *counter, void *context
         HASH_ADD(hh, traffic->histories, key, sizeof(history->key), history);
     }
     history->round = traffic->round;
-    push_sample(traffic, history->messages, counter->message_count);
-    push_sample(traffic, history->bytes, counter->body_bytes);
+    push_sample(traffic, history, counter);
 }
 
 void traffic_sample(struct traffic *traffic)
@@ -106,18 +145,17 @@ void traffic_sample(struct traffic *traffic)
     uint64_t now_s = cluster_view_time_ms(traffic->options.view) / 1000;
     struct history *history, *next;
 
-    traffic->due_rings = 0;
+    traffic->taken = traffic->shifted = 0;
     for (unsigned i = 0; i < RING_COUNT; i++) {
         uint64_t period = now_s / rings[i].period_s;
 
         if (traffic->periods[i] != 0 && traffic->periods[i] != period)
-            traffic->due_rings |= 1u << i;
+            advance_ring(traffic, &rings[i]);
         traffic->periods[i] = period;
     }
-    if (traffic->due_rings == 0)
+    if (traffic->taken == 0)
         return;
     traffic->round++;
-    push_sample(traffic, traffic->times_ms, env_now_ms(traffic->options.env));
     metering_each_counter(traffic->options.metering, sample_counter, traffic);
     HASH_ITER(hh, traffic->histories, history, next)
     {
@@ -151,11 +189,10 @@ static void measure_counter(const struct metering_counter *counter, void *contex
     struct traffic_flow *flow =
         counter->is_sent ? &measuring->figures.sent : &measuring->figures.received;
     for (unsigned i = 0; i < TRAFFIC_WINDOW_COUNT; i++) {
-        uint64_t messages = history == NULL ? 0 : history->messages[window_samples[i]];
-        uint64_t bytes = history == NULL ? 0 : history->bytes[window_samples[i]];
+        const struct point start = window_start(history, i);
 
-        flow->messages[i].total += u64_max(counter->message_count, messages) - messages;
-        flow->bytes[i].total += u64_max(counter->body_bytes, bytes) - bytes;
+        flow->messages[i].total += u64_max(counter->message_count, start.messages) - start.messages;
+        flow->bytes[i].total += u64_max(counter->body_bytes, start.bytes) - start.bytes;
     }
 }
 
@@ -190,7 +227,7 @@ static void visit_rate(const struct metering_counter *counter, void *context)
 {
     const struct rate_walk *walk = (const struct rate_walk *)context;
     const struct history *history = find_history(walk->traffic, key_of(counter));
-    uint64_t before = history == NULL ? 0 : history->messages[window_samples[TRAFFIC_TEN_SECONDS]];
+    uint64_t before = window_start(history, TRAFFIC_TEN_SECONDS).messages;
 
     if (counter->message_count <= before)
         return;

@@ -89,4 +89,11 @@ Test(admin_traffic, leaves_a_window_after_its_time, .init = begin, .fini = end)
     cr_expect_eq(sent.messages[TRAFFIC_MINUTE].per_1000_s, 0);
     cr_expect_eq(sent.messages[TRAFFIC_HOUR].total, 9000);
     cr_expect_eq(sent.messages[TRAFFIC_SINCE_START].total, 9000);
+    compute_fixture_run_ms(&r, 1200000);
+    count(r.node, 0, 7);
+    compute_fixture_run_ms(&r, 90000);
+    sent = query(1, 0, 0).sent;
+    cr_expect_eq(sent.messages[TRAFFIC_MINUTE].total, 0);
+    cr_expect_eq(sent.bytes[TRAFFIC_TEN_MINUTES].total, 70);
+    cr_expect_eq(sent.messages[TRAFFIC_HOUR].total, 9007);
 }
