@@ -183,14 +183,16 @@ build_before() {
     echo "$commit" >"$before/commit"
 }
 tier_chaos() {
-    local before=(--old-bin "$root/build-before/bin")
+    local before=(--old-bin "$root/build-before/bin") part
     idle_begin
     if $ci && ! $nightly && [ ${#chaos_flags[@]} -eq 0 ]; then
         chaos_scripts
-    else
+    elif ! $nightly || [ ${#chaos_flags[@]} -gt 0 ]; then
         lanes_end
         chaos_tier chaos "${before[@]}" "${chaos_flags[@]}"
-        $nightly && [ ${#chaos_flags[@]} -eq 0 ] || return 0
+    else
+        lanes_end
+        for part in {1..8}; do chaos_tier "chaos-part-$part" "${before[@]}" --part "$part"; done
         chaos_tier chaos-drawn "${before[@]}" --seed "$seed"
         chaos_tier chaos-load full-load
         chaos_scripts
