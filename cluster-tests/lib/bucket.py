@@ -18,7 +18,7 @@ import ssl
 import subprocess
 import threading
 import time
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -37,10 +37,13 @@ PORT_FLAGS = [f"{part}.port{kind}" for part in ("s3", "master", "volume", "filer
 def free_ports(count: int) -> list[int]:
     """Chooses ports below the ephemeral range, so that no outgoing connection takes one while the server is stopped."""
     ports: list[int] = []
-    with ExitStack() as held:
-        while len(ports) < count:
-            with suppress(OSError):
-                ports.append(held.enter_context(socket.create_server((HOST, 2100 + secrets.randbelow(2900)))).getsockname()[1])
+    while len(ports) < count:
+        port = 2100 + secrets.randbelow(2900)
+        with suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as reservation:
+            reservation.bind((HOST, port))  # Other tests skip this number, also while the server does not listen.
+            socket.create_server((HOST, port)).close()
+            reservation.detach()  # It lasts until this process exits.
+            ports.append(port)
     return ports
 
 
