@@ -81,20 +81,12 @@ class Cluster(Tide):
     def bucket(self) -> Any:
         return json.loads(self.tidectl("bucket", "status", "-o", "json"))
 
-    def has_dropped_all_it_may(self) -> bool:
-        """A failover needs the newest checkpoint. After a burst, that can be in an idle shard's last and largest sealed segment."""
-        shards = json.loads(self.tidectl("shard", "list", "-o", "json"))
-        uploads = [[segment for segment in shard["segments"] if "released" in segment] for shard in shards]
-        released_bytes = sum(segment["uploadedBytes"] for segments in uploads for segment in segments if segment["released"])
-        return (all(segment["released"] for segments in uploads for segment in segments[:-1])
-                and bool(self.bucket()["droppedBytes"] * 1.02 > released_bytes))  # Objects also contain headers.
-
     def wait_until_cold(self, seconds: float = 120) -> bool:
         """Waits until every sealed segment is uploaded, and most of them are dropped."""
         def is_cold() -> bool:
             status = self.bucket()
             return bool(status["waitingBytes"] == 0 and status["droppedBytes"] > status["uploadedBytes"] * 0.7)
-        return within(seconds, is_cold) or (self.bucket()["waitingBytes"] == 0 and self.has_dropped_all_it_may())
+        return within(seconds, is_cold)
 
     def fill(self, messages: int, *flags: object, topic: str = "old") -> Line:
         """Creates a topic and sends to it. Returns the result of tidebench."""

@@ -68,14 +68,18 @@ static void carry(struct shard *shard, uint64_t lowest)
 static void catch_up(struct shard *shard, uint64_t safe, uint64_t reachable)
 {
     uint64_t newest = shard->log.checkpoint == 0 ? 0 : shard->log.checkpoint - 1;
-    /* Without this, a checkpoint that fills a segment would ask for the next one. */
     bool has_news = shard->core.next_position > shard->checkpoint_end + NAMING_BLOCKS;
+    /* A segment that ends with the newest checkpoint needs another one. Only one such repeat is
+     * allowed, because a checkpoint that fills a segment would ask for the next one forever. */
+    bool may_write = has_news || shard->checkpoint_begin > shard->cold.repeat_begin_max;
 
     if (reachable <= safe || shard->has_checkpoint_end || shard->log.is_full)
         return;
     if (u64_min(newest, shard->held) >= reachable) {
         shard_checkpoint_name(shard);
-    } else if (has_news && (reachable - safe >= WORTH_BLOCKS || safe < shard->cold.wanted_floor)) {
+    } else if (may_write && (reachable - safe >= WORTH_BLOCKS || safe < shard->cold.wanted_floor)) {
+        if (!has_news)
+            shard->cold.repeat_begin_max = shard->core.next_position + NAMING_BLOCKS;
         shard->wants_checkpoint = true;
         shard_turn_later(shard);
     }

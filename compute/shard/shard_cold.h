@@ -21,6 +21,7 @@ struct shard_cold {
     uint64_t wanted_floor;
     uint64_t carry_bytes;      /* the log's raw bytes when the last carry began */
     uint64_t next_carry_bytes; /* the same, from which on the next one may begin */
+    uint64_t repeat_begin_max; /* The last repeated checkpoint begins here, or before. */
     struct log_command command;
 };
 

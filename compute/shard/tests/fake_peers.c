@@ -166,6 +166,11 @@ static enum status do_command(struct fake *fake, const struct meta_command *comm
             return STATUS_FENCED;
         fake->shard.trim = u64_max(fake->shard.trim, command->position);
         return STATUS_OK;
+    case META_SHARD_COOL:
+        if (command->epoch != fake->shard.epoch)
+            return STATUS_FENCED;
+        fake->shard.cold_floor = u64_max(fake->shard.cold_floor, command->position);
+        return STATUS_OK;
     default:
         return STATUS_INVALID;
     }
