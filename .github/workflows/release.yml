@@ -12,6 +12,7 @@ permissions:
 jobs:
   build:
     strategy:
+      fail-fast: false
       matrix:
         include: # Each is built on its own processor, because a cross-build cannot be trained.
           - { arch: amd64, runner: ubuntu-24.04 }
@@ -44,8 +45,10 @@ jobs:
         run: |
           apt-get install -y --no-install-recommends podman
           image=$(tools/deploy/containers --build build-package --only tidemq-dev)
+          podman tag "$image" localhost/tidemq-dev:latest # The manual uses this name.
           # The OCI format would drop the health check.
-          podman save --format docker-archive "$image" | gzip >"dist/tidemq-dev-${GITHUB_REF_NAME#v}-${{ matrix.arch }}.tar.gz"
+          podman save --format docker-archive "$image" localhost/tidemq-dev:latest |
+            gzip >"dist/tidemq-dev-${GITHUB_REF_NAME#v}-${{ matrix.arch }}.tar.gz"
       - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.arch }}

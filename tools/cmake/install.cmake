@@ -45,6 +45,10 @@ install(PROGRAMS "${deploy}/systemd/tidemq-mirror" DESTINATION libexec COMPONENT
 install(FILES "${deploy}/config/mirror.conf" DESTINATION ${CMAKE_INSTALL_DATADIR}/tidemq COMPONENT tools)
 tide_install_unit(tidemq-mirror@.service tools)
 
+install(FILES "${deploy}/prometheus/prometheus.yml" "${deploy}/prometheus/alerts.yml" "${deploy}/grafana/tidemq.json"
+    DESTINATION ${CMAKE_INSTALL_DATADIR}/tidemq COMPONENT tools)
+install(DIRECTORY docs/examples/testcontainers DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/tidemq-tools/manual/examples
+    COMPONENT tools FILES_MATCHING PATTERN "*.java" PATTERN pom.xml PATTERN target EXCLUDE)
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/tidemq-tools/manual COMPONENT tools
     FILES_MATCHING PATTERN "*.md" PATTERN "*.svg" PATTERN examples EXCLUDE)
 
