@@ -8,9 +8,9 @@
 #include "tools/dev/dev_count.h"
 #include "tools/dev/dev_supervisor.h"
 
-#define POLL_NS          (4u * 1000 * 1000)
-#define ASK_NS           UINT64_C(3000000000)
-#define REFUSED_NS       UINT64_C(1000000000) /* no node is behind for so long */
+#define POLL_NS    (4u * 1000 * 1000)
+#define ASK_NS     UINT64_C(3000000000)
+#define REFUSED_NS UINT64_C(1000000000) /* no node is behind for so long */
 
 /* Fields that stay 0 get the leader's settings. */
 static void choose_replicas(struct admin *admin, const struct dev_cluster *cluster,
@@ -94,6 +94,18 @@ static int make_user(struct admin_meta *meta, uint64_t deadline_ns, struct insta
     return admin_meta_report(meta->admin, answer.status, "user default", answer.text);
 }
 
+/* A client that starts together with the cluster can create the name first, with other settings. */
+static int create_if_missing(struct admin_meta *meta, const struct meta_command *command,
+    uint64_t deadline_ns, const char *what)
+{
+    struct admin_answer answer;
+
+    admin_meta_command(meta, command, deadline_ns, &answer);
+    if (answer.status == STATUS_CONFLICT)
+        return ADMIN_DONE;
+    return admin_meta_report(meta->admin, answer.status, what, answer.text);
+}
+
 static int make_demo(struct admin_meta *meta, uint64_t deadline_ns, struct instance_id instance)
 {
     struct meta_command topic = { .type = META_TOPIC_CREATE,
@@ -105,8 +117,8 @@ static int make_demo(struct admin_meta *meta, uint64_t deadline_ns, struct insta
     topic.row.topic.name = BYTES_LITERAL("demo");
     group.row.group.instance = instance;
     group.row.group.name = BYTES_LITERAL("demo-group");
-    ADMIN_TRY(admin_meta_submit(meta, &topic, deadline_ns, "topic demo"));
-    return admin_meta_submit(meta, &group, deadline_ns, "group demo-group");
+    ADMIN_TRY(create_if_missing(meta, &topic, deadline_ns, "topic demo"));
+    return create_if_missing(meta, &group, deadline_ns, "group demo-group");
 }
 
 /* The one connection of `dev up`: to this cluster, whatever --meta says. It and its watch go on
