@@ -12,6 +12,7 @@
 #define OUTAGE_MS 5000u
 #define LATE_US   1000000u
 #define READ_US   10000000u /* for a consumer to get to what is due */
+#define PAUSE_US  5000000u  /* at most between two receives of a consumer that has a backlog */
 
 bool sim_delay_is_topic(const struct sim_options *options, uint32_t topic)
 {
@@ -222,8 +223,24 @@ const char *sim_delay_end(struct sim_clients *clients)
     return clients->delay.has_stale_handle ? "C11: the handle of a receipt was refused" : NULL;
 }
 
+/* True if a consumer was still reading older messages shortly before this one could expire. */
+static bool is_behind_backlog(const struct sim_clients *clients, const struct history_event *send)
+{
+    uint64_t expiry_us = send->due_us + clients->world->options.retention_s * 1000000;
+
+    for (size_t i = 0; i < clients->history.count; i++) {
+        const struct history_event *got = &clients->history.events[i];
+
+        if (got->kind == HISTORY_GOT && got->topic == send->topic && got->attempt == 1 &&
+            got->stored_us != 0 && got->stored_us <= send->due_us &&
+            got->completed_us + PAUSE_US >= expiry_us)
+            return true;
+    }
+    return false;
+}
+
 bool sim_delay_is_promised(const struct sim_clients *clients, const struct history_event *send)
 {
     return clients->world->options.sleep_ms == 0 && send->due_us > clients->delay.calm_us &&
-           send->due_us <= clients->delay.calm_end_us;
+           send->due_us <= clients->delay.calm_end_us && !is_behind_backlog(clients, send);
 }

@@ -24,5 +24,5 @@ void sim_delay_got(const struct sim_clients *clients, const V2(SystemProperties)
  * until all that was sent is due. Later messages are due soon. Returns NULL, or what is wrong. */
 const char *sim_delay_end(struct sim_clients *clients);
 /* A send that somebody has to get however short the retention is: nothing was in the way when it
- * became due. */
+ * became due, and no consumer's backlog lasted until its expiry. */
 bool sim_delay_is_promised(const struct sim_clients *clients, const struct history_event *send);
