@@ -17,15 +17,16 @@ function(tide_optimize library level rarely_run)
     # gcc cannot use a header that was precompiled with optimization.
     set_property(SOURCE ${sources} TARGET_DIRECTORY ${library} PROPERTY SKIP_PRECOMPILE_HEADERS ON)
 endfunction()
+# -Og compiles a quarter faster than -O1. Libraries that loop over every byte keep a higher level.
 tide_optimize(tide_base -O2 "config/|sql|metrics|log|assert")
-tide_optimize(tide_env_uv -O1 "child|http")
+tide_optimize(tide_env_uv -Og "child|http")
 tide_optimize(tide_net -O1 "tls_|address|listener|proxy")
-tide_optimize(tide_grpc -O1 "client|reflect")
+tide_optimize(tide_grpc -Og "client|reflect")
 tide_optimize(tide_remoting -O1 "client")
 tide_optimize(tide_proto -O1 "meta|member|bill|bucket|mirror|layout|group|ask|capacity")
-tide_optimize(tide_storage -O1 "cold|repair|scrub|witness|meta_client|config|recover|pull")
-tide_optimize(tide_shard -O1 "admin/|mirror/|recover|fence|loss|standby|sleep|life")
-tide_optimize(tide_compute -O1 "admin/|monitoring/|config|forget|standby|sleeping")
+tide_optimize(tide_storage -Og "cold|repair|scrub|witness|meta_client|config|recover|pull")
+tide_optimize(tide_shard -Og "admin/|mirror/|recover|fence|loss|standby|sleep|life")
+tide_optimize(tide_compute -Og "admin/|monitoring/|config|forget|standby|sleeping")
 target_compile_options(tide_env_sim PRIVATE -O1)
 
 # Most files of a library read the same headers, which takes about as long as compiling the files.
