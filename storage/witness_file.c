@@ -105,7 +105,7 @@ static uint64_t rank_of(const struct meta_row *row)
 }
 
 /* Instances and users cannot be restored without their secrets, so their names and an instance's
- * growth are enough. */
+ * growth and retention are enough. */
 static struct meta_row row_essence(const struct meta_row *row)
 {
     struct meta_row kept = *row;
@@ -113,6 +113,7 @@ static struct meta_row row_essence(const struct meta_row *row)
     if (row->table == META_TABLE_INSTANCE)
         kept.instance = (struct meta_instance){ .id = row->instance.id,
             .name = row->instance.name,
+            .retention_ms = row->instance.retention_ms,
             .shard_count = row->instance.shard_count,
             .initial_shard_count = row->instance.initial_shard_count,
             .grown_ms = row->instance.grown_ms };
@@ -185,7 +186,7 @@ static struct noted_row *row_find(const struct row_list *list, const struct meta
     return NULL;
 }
 
-/* Returns true if a snapshot's instance or topic shows a growth that `before` lacks. `row` is then
+/* Returns true if a snapshot's instance or topic shows a growth or a longer retention that `before` lacks. `row` is then
  * what to note, and may borrow from `before`. */
 static bool row_merge(const struct noted_row *before, struct meta_row *row)
 {
@@ -194,9 +195,9 @@ static bool row_merge(const struct noted_row *before, struct meta_row *row)
 
     if (meta_row_decode(&in, &known) != STATUS_OK)
         return true;
-    if (row->table == META_TABLE_INSTANCE)
-        return row->instance.grown_ms > known.instance.grown_ms;
-    bool is_changed = witness_topic_merge(&known.topic, &row->topic);
+    bool is_changed = row->table == META_TABLE_INSTANCE
+                          ? witness_instance_merge(&known.instance, &row->instance)
+                          : witness_topic_merge(&known.topic, &row->topic);
     *row = known;
     return is_changed;
 }
@@ -204,7 +205,7 @@ static bool row_merge(const struct noted_row *before, struct meta_row *row)
 /* Returns true if the file has changed. A snapshot may be stale, so it takes nothing back. */
 static bool row_note(struct witness_file *file, struct meta_row row, bool may_be_stale)
 {
-    if (may_be_stale && row.table != META_TABLE_TOPIC && rank_of(&row) == 0)
+    if (may_be_stale && row.table != META_TABLE_TOPIC && row.table != META_TABLE_INSTANCE)
         return false;
     struct noted_row *before = row_find(&file->latest, &row);
     if (before == NULL)

@@ -138,6 +138,23 @@ static uint32_t limit_raise(uint32_t limit, uint32_t least, uint32_t queue_count
     return limit == 0 || least >= queue_count ? 0 : u32_max(limit, least);
 }
 
+uint64_t witness_longer_retention(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms == 0 || b_ms == 0 ? 0 : u64_max(a_ms, b_ms);
+}
+
+bool witness_instance_merge(struct meta_instance *instance, const struct meta_instance *other)
+{
+    uint64_t before_ms = instance->retention_ms;
+    bool is_later = other->grown_ms > instance->grown_ms;
+
+    if (is_later)
+        *instance = *other;
+    /* Storage nodes before 0.20.1 noted an instance with the retention 0. */
+    instance->retention_ms = u64_max(before_ms, other->retention_ms);
+    return is_later || instance->retention_ms != before_ms;
+}
+
 bool witness_topic_merge(struct meta_topic *topic, const struct meta_topic *other)
 {
     const struct meta_topic before = *topic;
@@ -155,6 +172,7 @@ bool witness_topic_merge(struct meta_topic *topic, const struct meta_topic *othe
         *topic = *other;
     if (is_same) {
         topic->uses |= earlier->uses;
+        topic->retention_ms = witness_longer_retention(topic->retention_ms, earlier->retention_ms);
         topic->grown_ms = u64_max(topic->grown_ms, earlier->grown_ms);
     }
     if (agrees) {
@@ -163,7 +181,8 @@ bool witness_topic_merge(struct meta_topic *topic, const struct meta_topic *othe
         topic->classic_queue_count = limit_raise(
             topic->classic_queue_count, meta_topic_classic_queues(earlier), topic->queue_count);
     }
-    return is_later || topic->uses != before.uses || topic->grown_ms != before.grown_ms ||
+    return is_later || topic->retention_ms != before.retention_ms || topic->uses != before.uses ||
+           topic->grown_ms != before.grown_ms ||
            topic->open_queue_count != before.open_queue_count ||
            topic->classic_queue_count != before.classic_queue_count;
 }

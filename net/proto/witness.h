@@ -105,6 +105,11 @@ bool witness_layouts_agree(const struct meta_topic *a, const struct meta_topic *
  * have the same id, and either may be the later one. Returns true if `topic` has changed; it may
  * then borrow from `other`. */
 bool witness_topic_merge(struct meta_topic *topic, const struct meta_topic *other);
+/* Keeps the later growth and the longer retention. Returns true if `instance` has changed. */
+bool witness_instance_merge(struct meta_instance *instance, const struct meta_instance *other);
+/* Compares two retentions of a topic, where 0 means the instance's. Versions have no reliable
+ * order, and only the longer retention is sure to remove no message that was meant to stay. */
+uint64_t witness_longer_retention(uint64_t a_ms, uint64_t b_ms);
 
 /* Segments name their shard only by its id. This says which shard of which instance that is. */
 struct witness_shard {

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bug.h"
+#include "base/config/config.h"
 #include "base/text.h"
 #include "meta/state/fsm_call.h"
 #include "meta/state/salvage/salvage.h"
@@ -89,17 +91,40 @@ static MUST_USE enum status row_displace(struct salvage *salvage, const struct m
     return row_restore(salvage, row);
 }
 
+/* A forgotten increase cannot wait for the operator, because the old value would remove messages
+ * within a minute. */
+static MUST_USE enum status retention_restore(
+    struct salvage *salvage, struct meta_row *row, uint64_t longer_ms, const char *subject)
+{
+    uint64_t *retention_ms =
+        row->table == META_TABLE_TOPIC ? &row->topic.retention_ms : &row->instance.retention_ms;
+    char longer[CONFIG_NUMBER_BYTES], shorter[CONFIG_NUMBER_BYTES];
+
+    if (longer_ms == *retention_ms || BUG(salvage, longer_retention_forgotten))
+        return STATUS_OK;
+    config_format_duration_ms(longer_ms, longer);
+    config_format_duration_ms(*retention_ms, shorter);
+    salvage_say(salvage, WITNESS_RECOVERED, subject,
+        "Its retention is %s instead of %s, because a storage node has seen the longer one.",
+        longer_ms == 0 ? "the instance's" : longer, shorter);
+    *retention_ms = longer_ms;
+    return salvage_put(salvage, row);
+}
+
 /* The storage nodes have seen only committed commands. So if the state has a queue in another
  * shard, that stems from a deposed leader, and the messages are where `seen` says. */
 static MUST_USE enum status topic_compare(struct salvage *salvage, const struct meta_topic *seen,
     struct meta_row *row, const char *subject)
 {
     struct meta_topic *topic = &row->topic;
-    const struct meta_topic before = *topic;
 
+    TRY(retention_restore(
+        salvage, row, witness_longer_retention(topic->retention_ms, seen->retention_ms), subject));
+    const struct meta_topic before = *topic;
     if (!witness_layouts_agree(topic, seen)) {
         *topic = *seen;
         topic->uses |= before.uses;
+        topic->retention_ms = before.retention_ms;
         salvage_say(salvage, WITNESS_RECOVERED, subject,
             "Its %u queues are back in the shards that have their messages.", topic->queue_count);
     } else if (!witness_topic_merge(topic, seen)) {
@@ -124,12 +149,15 @@ static MUST_USE enum status row_compare(
     struct arena *arena = store_scratch(salvage->store);
     struct meta_row before;
 
-    if (row->table != META_TABLE_TOPIC && row->table != META_TABLE_GROUP)
+    if (row->table == META_TABLE_USER)
         return STATUS_OK;
     enum status status =
         store_get(salvage->store, arena, row->table, witness_row_id(row), 0, &before);
     if (status != STATUS_OK)
         return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+    if (row->table == META_TABLE_INSTANCE)
+        return retention_restore(salvage, &before,
+            u64_max(before.instance.retention_ms, row->instance.retention_ms), subject);
     if (!bytes_equal(name_of(&before), name_of(row)) ||
         meta_row_instance(&before).value != meta_row_instance(row).value)
         return row_displace(salvage, row, &before, arena, subject);
@@ -234,8 +262,8 @@ static MUST_USE enum status versions_merge(
         TRY(meta_row_decode(&(struct reader){ salvage->rows[*at].bytes }, &other));
         if (out->table == META_TABLE_TOPIC)
             (void)witness_topic_merge(&out->topic, &other.topic);
-        if (out->table == META_TABLE_INSTANCE && other.instance.grown_ms > out->instance.grown_ms)
-            *out = other;
+        if (out->table == META_TABLE_INSTANCE)
+            (void)witness_instance_merge(&out->instance, &other.instance);
     }
     return STATUS_OK;
 }

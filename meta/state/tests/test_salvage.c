@@ -295,6 +295,37 @@ Test(salvage, a_topic_comes_back_that_only_a_node_with_an_earlier_mark_has_seen)
     cr_expect_null(strstr(said, "gone topic"), "%s", said);
 }
 
+Test(salvage, the_longest_retention_that_anyone_has_seen_applies)
+{
+    struct meta_command hour = orders(2);
+    struct meta_row instance = get(META_TABLE_INSTANCE, 1, 0);
+    const uint64_t held_ms = instance.instance.retention_ms;
+
+    instance.instance.retention_ms = 0; /* as an earlier version notes it */
+    meta_row_encode(&rows, &instance);
+    instance.instance.retention_ms = held_ms / 2;
+    meta_row_encode(&rows, &instance);
+    cr_assert_eq(run(0), STATUS_OK);
+    cr_expect_null(strstr(said, "retention"), "%s", said);
+
+    instance = get(META_TABLE_INSTANCE, 1, 0);
+    instance.instance.retention_ms = 10 * held_ms;
+    meta_row_encode(&rows, &instance);
+    const struct meta_row topic = get(META_TABLE_TOPIC, 1, 0);
+    meta_row_encode(&rows, &topic);
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    hour.type = META_TOPIC_UPDATE;
+    hour.row.topic.retention_ms = 3600000;
+    apply(hour);
+    cr_assert_eq(run(0), STATUS_OK);
+    cr_expect_not_null(strstr(said, "recovered instance shop: Its retention is"), "%s", said);
+    cr_expect_not_null(strstr(said, "is the instance's instead of 1h"), "%s", said);
+    cr_expect_eq(get(META_TABLE_INSTANCE, 1, 0).instance.retention_ms, held_ms);
+    cr_assert_eq(run(ERA), STATUS_OK);
+    cr_expect_eq(get(META_TABLE_INSTANCE, 1, 0).instance.retention_ms, 10 * held_ms);
+    cr_expect_eq(get(META_TABLE_TOPIC, 1, 0).topic.retention_ms, 0);
+}
+
 /* The state is a deposed leader's. The majority gave id 1 to `first`, and then made `orders`. */
 Test(salvage, an_id_returns_to_the_topic_that_the_storage_nodes_have_seen)
 {

@@ -12,6 +12,7 @@
 #include "net/proto/layout.h"
 
 #define MS             UINT64_C(1000000)
+#define WEEK_MS        UINT64_C(604800000)
 #define ROWS_MAX       128u
 #define MESSAGES_MAX   2048u
 #define INSTANCES_MAX  4u
@@ -28,6 +29,7 @@ struct tenant_row { /* an instance, topic or group whose creation was acknowledg
     struct tenant_row *instance; /* an instance points to itself */
     char name[24];
     uint64_t id;
+    uint64_t witnessed_retention_ms; /* of an instance */
     uint32_t queue_count, witnessed_queue_count;
     uint8_t witnessed_places[PLACES_MAX];
     uint32_t asked_shard_count, witnessed_shard_count; /* of an instance; 0: it has not grown */
@@ -176,6 +178,16 @@ static void add_shards(struct sim_tenant *tenant, struct tenant_row *instance)
         instance->asked_shard_count, status_name(answer.status));
 }
 
+/* Each retention is longer than all before it. */
+static void raise_retention(struct sim_tenant *tenant, const struct tenant_row *instance)
+{
+    struct meta_row row = row_make(instance);
+
+    row.instance.shard_count = 0;
+    row.instance.retention_ms = WEEK_MS + sim_world_now_ms(tenant->world);
+    (void)submit(tenant, META_INSTANCE_UPDATE, row, COMMAND_MS, NULL);
+}
+
 /* A drain moves sealed segments to the fourth storage node. */
 static void drain(struct sim_tenant *tenant, bool drains)
 {
@@ -217,8 +229,10 @@ static void act(struct sim_tenant *tenant)
         (void)grow(tenant, topic, topic->queue_count + 2);
     } else if (grows && instance->asked_shard_count < SHARDS_MAX) {
         add_shards(tenant, instance);
-    } else if (topic == NULL || lot < 40) {
+    } else if (topic == NULL || lot < 35) {
         create(tenant, META_TABLE_TOPIC, instance, NULL);
+    } else if (lot < 43) {
+        raise_retention(tenant, instance);
     } else if (lot < 50) {
         create(tenant, META_TABLE_GROUP, instance, NULL);
     } else if (lot < 59 && tenant->instance_count++ < INSTANCES_MAX) {
@@ -345,6 +359,11 @@ static uint8_t place_of(const struct meta_topic *topic, uint32_t queue)
 static void note_witnessed(struct tenant_row *row, const struct meta_row *found)
 {
     row->is_witnessed = true;
+    if (row->table == META_TABLE_INSTANCE) {
+        ASSERT(found->instance.retention_ms != 0);
+        row->witnessed_retention_ms =
+            u64_max(row->witnessed_retention_ms, found->instance.retention_ms);
+    }
     if (row->table == META_TABLE_INSTANCE && found->instance.initial_shard_count != 0)
         row->witnessed_shard_count =
             u32_max(row->witnessed_shard_count, found->instance.shard_count);
@@ -443,8 +462,11 @@ static void judge_row(struct sim_tenant *tenant, const struct tenant_row *row)
     if (found == NULL && row->is_witnessed && tenant->report[0] != 0 &&
         strstr(tenant->report, line) == NULL)
         fail(tenant, "the report does not say that the %s %s is gone", table, row->name);
-    if (found != NULL && row->table == META_TABLE_INSTANCE)
+    if (found != NULL && row->table == META_TABLE_INSTANCE) {
         judge_shards(tenant, row, &found->instance);
+        if (found->instance.retention_ms < row->witnessed_retention_ms)
+            fail(tenant, "the recovery has shortened the retention of %s", row->name);
+    }
     if (found != NULL && row->table == META_TABLE_TOPIC)
         judge_layout(tenant, row, &found->topic);
     tenant->figures.restored_count += found != NULL && !is_held && row->id < SALVAGE_MARGIN;
