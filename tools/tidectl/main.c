@@ -45,7 +45,8 @@ static int refuse_verb(const struct tool_command *commands, const char *verb)
     static const char *const synonyms[][2] = { { "ls", "list" }, { "get", "show" },
         { "describe", "show" }, { "info", "show" }, { "add", "create" }, { "edit", "update" },
         { "alter", "update" }, { "rm", "delete" }, { "remove", "delete" }, { "produce", "send" },
-        { "publish", "send" }, { "pub", "send" }, { "consume", "receive" }, { "seek", "reset" } };
+        { "publish", "send" }, { "pub", "send" }, { "consume", "receive" }, { "seek", "reset" },
+        { "empty", "purge" }, { "clear", "purge" }, { "truncate", "purge" } };
     struct admin_suggest suggest = { .typed = verb };
     char hint[HINT_BYTES];
 

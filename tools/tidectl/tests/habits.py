@@ -220,6 +220,12 @@ def contexts() -> None:
     wants("no file is an empty list", 0, r"\A\[\]$", "context list -o json", TIDEMQ_CONFIG="none.toml")
 
 
+def retentions() -> None:
+    wants("emptying a topic is a purge", 2, "did you mean `tidectl topic purge`", "topic empty demo")
+    for command in ("topic update demo", "instance update default"):
+        wants(f"{command} warns of a shorter retention", 0, r"would shrink from \w+ to 30m", f"{command} --retention 30m --dry-run")
+
+
 def lists() -> None:
     ctl("instance create alpha --replicas 1 --shards 1")
     check([row["shard"] for row in rows("shard list shop-*")] == [f"shop-s{i}" for i in range(12)], "shards are in the order of numbers")
@@ -337,6 +343,7 @@ def main() -> int:
     colors()
     users_text()
     contexts()
+    retentions()
     lists()
     watch()
     progress(is_full)

@@ -15,6 +15,7 @@
 #include "tools/admin/tenants/row_settings.h"
 #include "tools/dev/dev_first.h"
 #include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/tenants/cmd_purge.h"
 #include "tools/tidectl/cmd/tenants/instance_growth.h"
 #include "tools/tidectl/tool_print.h"
 
@@ -270,7 +271,16 @@ static int update(struct admin *admin, const struct admin_args *args)
     ADMIN_TRY(instance_growth_read(args, &command));
     ADMIN_TRY(admin_meta_open(admin, &meta));
     ADMIN_TRY(instance_growth_prepare(&meta, args, &command));
+    uint64_t wanted_ms = command.row.instance.retention_ms, before_ms = 0;
+    if (wanted_ms != 0) {
+        ADMIN_TRY(admin_meta_look(&meta, "instance"));
+        const struct meta_row *row = admin_view_find(
+            &meta.view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, args->words[0]);
+
+        before_ms = row != NULL ? row->instance.retention_ms : 0;
+    }
     ADMIN_TRY(tool_print_change(&meta, &instances, &command, args->words[0], "updated"));
+    cmd_purge_say_retention(admin, before_ms, wanted_ms);
     if (admin->is_dry_run)
         return ADMIN_DONE;
     say_if_unused(args, &command.row.instance);

@@ -147,6 +147,27 @@ static void print_topic(
             "\nThe list of producers is incomplete: a compute node did not give all of its own.\n");
 }
 
+static int update(struct admin *admin, const struct admin_args *args)
+{
+    uint64_t wanted_ms = admin_args_number(args, "retention", 0), before_ms = 0;
+    struct json_value *result;
+
+    if (wanted_ms != 0) {
+        ADMIN_TRY(admin_kind_begin(admin, args, admin_topic_show.kind));
+        const struct admin_meta *meta = admin->service;
+        const struct meta_row *row =
+            admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, args->words[0]);
+
+        before_ms = meta->instance.retention_ms;
+        if (row != NULL && row->topic.retention_ms != 0)
+            before_ms = u64_min(before_ms, row->topic.retention_ms);
+    }
+    int code = admin_command_run(admin, admin->command, args, &result);
+    ADMIN_TRY(tool_print_result(admin, args, code, result, tool_print_outcome));
+    cmd_purge_say_retention(admin, before_ms, wanted_ms);
+    return ADMIN_DONE;
+}
+
 static int remove_one(struct admin *admin, const struct admin_args *args)
 {
     struct json_value *result;
@@ -161,7 +182,7 @@ const struct tool_command tool_cmd_topic[] = {
     { &admin_topic_create, .print = tool_print_outcome },
     { &admin_topic_list, .print = print_list },
     { &admin_topic_show, .print = print_topic },
-    { &admin_topic_update, .print = tool_print_outcome },
+    { &admin_topic_update, .run = update },
     { &admin_purge_topic, .run = cmd_purge_run },
     { &admin_topic_delete, .run = remove_one },
     { 0 },
