@@ -288,6 +288,7 @@ static void advice_print(const struct json_value *status, const char *words)
 {
     const struct json_value *topics = json_get(status, "topics");
     const struct json_value *groups = json_get(status, "groups");
+    const struct json_value *verify = json_get(status, "verify");
     uint64_t left_count = json_get_u64(status, "left", 0);
     bool is_running = json_count(json_get(status, "runners")) > 0;
 
@@ -297,6 +298,12 @@ static void advice_print(const struct json_value *status, const char *words)
             "%" PRIu64 " message%s left to copy.\n", left_count, left_count == 1 ? " is" : "s are");
     else if (json_is_nothing(json_get(status, "left")))
         printf("It is not known what is left to copy.\n");
+    /* Only a running mirror or a verification notices the changes outside the queues. */
+    else if (json_get_bool(status, "caughtUp", false) &&
+             (verify != NULL ? json_count(json_get(verify, "missing")) > 0 : !is_running))
+        printf("The queues have caught up, but %s.\n",
+            verify != NULL ? "the verification below finds the copy incomplete"
+                           : "waiting delayed messages and other changes may be left");
     else if (json_get_bool(status, "caughtUp", false))
         printf("%s is left to copy.\n",
             json_count(json_get(status, "gaps")) > 0 ? "No message" : "Nothing");

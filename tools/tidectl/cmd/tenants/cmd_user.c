@@ -12,7 +12,7 @@
 #include "tools/tidectl/tool_print.h"
 
 #define EXPLANATION_BYTES 1536
-#define SECRET_BYTES_MIN 8u
+#define SECRET_BYTES_MIN  8u
 
 /* Shows an array of texts with commas between them. */
 static void list_cell(struct tool_table *table, const struct json_value *row, const char *key)
@@ -184,7 +184,8 @@ static void print_move(
         printf("unchanged: instance %s has no users to move\n", from);
     else if (!admin->is_dry_run)
         admin_advise(admin,
-            "next: start the consumers, and keep the mirror running until nothing is left to copy. "
+            "next: start the consumers, and keep the mirror running until `tidectl mirror status "
+            "--verify` succeeds. "
             "Use --instance %s in your commands from now on.",
             to);
 }
