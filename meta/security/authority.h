@@ -14,7 +14,8 @@
 
 #define AUTHORITY_NONE                                                                             \
     "this cluster does not hold the key of its CA, so it issues no certificates: hand the key "    \
-    "over with `tidectl cluster adopt-ca`"
+    "over with `tidectl cluster adopt-ca`. A cluster from `dev up` gets nodes with `tidectl dev "  \
+    "add`"
 
 /* A part of the metadata node. */
 struct authority {

@@ -378,10 +378,15 @@ static const char *order_kill(
 /* A node that is still leaving starts when it is gone. */
 static const char *order_start(struct supervisor *supervisor, struct kept *kept)
 {
+    char program[DEV_PATH_BYTES];
+
     if (kept == NULL)
         return REFUSED("no such node");
     if (kept->node->pid > 0 && !kept->node->is_held)
         return UNCHANGED;
+    if (!dev_spawn_program(supervisor->program_dir, kept->node->role, program, sizeof(program)))
+        return REFUSED(
+            "its program was moved or deleted; run `tidectl dev down` and `tidectl dev up`");
     kept->node->is_held = false;
     kept->restart_ms = 0;
     if (kept->node->pid <= 0)

@@ -29,7 +29,7 @@
 #define POLL_NS         (4u * 1000 * 1000)
 #define JOIN_POLL_MS    20u
 #define LOOK_NS         50000000u /* between two looks at the processes */
-#define EXITS_MAX       3  /* a node that ended so often will not come */
+#define EXITS_MAX       3         /* a node that ended so often will not come */
 
 struct up {
     struct admin *admin;
@@ -570,6 +570,20 @@ void dev_up_stay(struct admin *admin, const struct dev_up_result *result)
     }
 }
 
+/* The first metadata node may have been removed, or shut out by a recovery. */
+static const char *console_address(struct up *up)
+{
+    const struct dev_cluster *cluster = &up->cluster;
+    char reason[256];
+
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (cluster->nodes[i].role == META_ROLE_META &&
+            dev_probe_ready(cluster->nodes[i].http, 1000, reason))
+            return cluster->nodes[i].http;
+    }
+    return cluster->nodes[0].http;
+}
+
 static int bring_up(struct up *up)
 {
     sigset_t set;
@@ -592,7 +606,7 @@ static int bring_up(struct up *up)
     step_end(up, "ready", &up->begun_ns);
     admin_note(up->admin, "name server             %s  (also the gRPC endpoint)",
         dev_node_endpoint(&up->cluster)->grpc);
-    admin_note(up->admin, "console                 http://%s/", up->cluster.nodes[0].http);
+    admin_note(up->admin, "console                 http://%s/", console_address(up));
     say_open(up->admin, &up->cluster);
     dev_elastic_advise(up->admin, &up->cluster);
     return ADMIN_DONE;
