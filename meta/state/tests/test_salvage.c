@@ -53,6 +53,7 @@ static void begin(void)
 {
     struct meta_command instance = meta_fixture_instance("shop", 1);
 
+    instance.row.instance.retention_ms = 86400000;
     instance.row.instance.replicas = 3;
     instance.row.instance.ack_quorum = 2;
     fsm_fixture_init(&fixture);

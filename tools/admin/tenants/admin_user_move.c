@@ -19,8 +19,8 @@ static int check_topics(struct admin_meta *meta, const struct admin_user_move *m
         if (copy == NULL || copy->topic.mirror == META_MIRROR_NONE)
             return admin_fail(meta->admin, ADMIN_CONFLICT, WHAT,
                 row->topic.type == META_TOPIC_LITE
-                    ? "a mirror copies no messages of a lite topic; `tidectl mirror switch` says "
-                      "how to leave them behind"
+                    ? "a mirror copies no messages of a lite topic: switch all other topics, and "
+                      "then add --force"
                     : "copy it with `tidectl mirror run`, or add --force to leave its messages "
                       "behind",
                 "instance %s has no copy of topic %s, so no user was moved", move->target, name);
