@@ -186,8 +186,8 @@ static struct noted_row *row_find(const struct row_list *list, const struct meta
     return NULL;
 }
 
-/* Returns true if a snapshot's instance or topic shows a growth or a longer retention that `before` lacks. `row` is then
- * what to note, and may borrow from `before`. */
+/* Returns true if a snapshot's instance or topic shows a growth or a longer retention that
+ * `before` lacks. `row` is then what to note, and may borrow from `before`. */
 static bool row_merge(const struct noted_row *before, struct meta_row *row)
 {
     struct reader in = { bytes_make(before->bytes, before->size_bytes) };

@@ -10,7 +10,8 @@
  *  - The instance has grown, and no such node had seen all queues that the topic had at the send.
  *
  * Each instance must also have all shards that its topics name, and each queue that a storage node
- * has seen must be in the same shard as before. No retention may be shorter than such a node has seen. */
+ * has seen must be in the same shard as before. No retention may be shorter than such a
+ * node has seen. */
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_program.h"
