@@ -159,12 +159,14 @@ void request_find_optional_topic(
     request_find_topic(request, name, next);
 }
 
-bool request_confirm_queues(struct request *request)
+bool request_confirm_strictly(struct request *request)
 {
-    if (request->is_layout_confirmed)
+    if (request->is_strictly_confirmed)
         return false;
-    request->is_layout_confirmed = true;
-    request_confirm(request, look_up_topic);
+    request->is_strictly_confirmed = request->is_confirmed = true;
+    await_view(request, look_up_topic);
+    request->confirm.is_strict = true;
+    cluster_view_confirm_submit(request->broker->view, &request->confirm);
     return true;
 }
 

@@ -64,7 +64,7 @@ struct request {
     struct cluster_view_confirm confirm;
     request_next on_confirmed;
     struct bytes name; /* of the current lookup */
-    bool is_topic_optional, is_layout_confirmed;
+    bool is_topic_optional, is_strictly_confirmed;
     request_topic_next on_topic;
     request_group_next on_group;
     struct meta_client_call *create;
@@ -134,9 +134,10 @@ void request_find_topic(struct request *request, struct bytes name, request_topi
 /* The same, but a missing topic is passed to `next` as NULL. */
 void request_find_optional_topic(
     struct request *request, struct bytes name, request_topic_next next);
-/* For the `next` of a topic's lookup that misses a queue: the topic may just have grown. Returns
- * true if `next` will run again with a current view, which happens once for a request. */
-bool request_confirm_queues(struct request *request);
+/* For the `next` of a topic's lookup that misses what another node gave the client, such as a queue
+ * or the topic of a receipt. That node may be ahead, so no cached answer of the leader counts.
+ * Returns true if `next` will run again with a current view, which happens once for a request. */
+bool request_confirm_strictly(struct request *request);
 /* Makes the layout live as long as the request. */
 MUST_USE bool request_keep_layout(struct request *request, struct layout *layout);
 /* Creates a missing group, if the request may. */

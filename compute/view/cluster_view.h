@@ -262,9 +262,11 @@ static inline uint32_t view_topic_shard(
 struct cluster_view_confirm {
     void (*done)(struct cluster_view_confirm *op);
     void *context;
+    bool is_strict; /* only a barrier that begins after the call counts */
     enum status status;
     /* private */
     struct cluster_view_confirm *prev, *next;
+    bool skips_barrier; /* the one in flight began before the call */
     uint64_t index, until_ns;
 };
 void cluster_view_confirm_submit(struct cluster_view *view, struct cluster_view_confirm *op);

@@ -87,9 +87,22 @@ void cluster_view_confirm_reach(
     view_confirm_settle(view);
 }
 
+static void confirm_on_barrier(struct meta_client_call *call);
+
+static void barrier_begin(struct cluster_view *view)
+{
+    view->barrier_inflight = true;
+    view->barrier = (struct meta_client_call){ .method = META_BARRIER,
+        .deadline_ns = env_now_ns(view->env) + CONFIRM_LIMIT_NS,
+        .done = confirm_on_barrier,
+        .context = view };
+    meta_client_call(view->meta, &view->barrier);
+}
+
 static void confirm_on_barrier(struct meta_client_call *call)
 {
     struct cluster_view *view = (struct cluster_view *)call->context;
+    struct cluster_view_confirm *op, *next;
 
     view->barrier_inflight = false;
     if (call->status != STATUS_OK) {
@@ -101,12 +114,17 @@ static void confirm_on_barrier(struct meta_client_call *call)
     }
     view->barrier_index = call->barrier_index;
     view->barrier_at_ns = env_now_ns(view->env);
-    while (view->waiting != NULL) {
-        struct cluster_view_confirm *op = view->waiting;
-
+    DL_FOREACH_SAFE(view->waiting, op, next)
+    {
+        if (op->skips_barrier) {
+            op->skips_barrier = false;
+            continue;
+        }
         DL_DELETE(view->waiting, op);
         confirm_wait(view, op, call->barrier_index);
     }
+    if (view->waiting != NULL)
+        barrier_begin(view);
     view_confirm_settle(view);
 }
 
@@ -114,19 +132,14 @@ void cluster_view_confirm_submit(struct cluster_view *view, struct cluster_view_
 {
     uint64_t now_ns = env_now_ns(view->env);
 
-    if (view->barrier_at_ns != 0 && now_ns - view->barrier_at_ns < CONFIRM_CACHE_NS &&
-        view->barrier_index <= view->index) {
+    if (!op->is_strict && view->barrier_at_ns != 0 &&
+        now_ns - view->barrier_at_ns < CONFIRM_CACHE_NS && view->barrier_index <= view->index) {
         DL_APPEND(view->cached, op);
         view_confirm_settle(view);
         return;
     }
     DL_APPEND(view->waiting, op);
-    if (view->barrier_inflight)
-        return;
-    view->barrier_inflight = true;
-    view->barrier = (struct meta_client_call){ .method = META_BARRIER,
-        .deadline_ns = now_ns + CONFIRM_LIMIT_NS,
-        .done = confirm_on_barrier,
-        .context = view };
-    meta_client_call(view->meta, &view->barrier);
+    op->skips_barrier = op->is_strict && view->barrier_inflight;
+    if (!view->barrier_inflight)
+        barrier_begin(view);
 }

@@ -221,6 +221,32 @@ static void decode_from(struct ack_batch *batch, const struct view_instance *ins
         &batch->request->broker->signer, checks, count, instance->id, instance->receipt_keys);
 }
 
+static bool is_for(
+    const struct receipt *receipt, const struct view_topic *topic, const struct view_group *group)
+{
+    return topic != NULL && group != NULL && receipt->topic.value == topic->id.value &&
+           receipt->group.value == group->id.value;
+}
+
+/* Returns true if one of the first handles names a topic or group that this view lacks. If the view
+ * is only behind, INVALID_RECEIPT_HANDLE would make a push consumer drop a delivery that another
+ * node keeps renewing. */
+static bool may_be_ahead(const struct ack_batch *batch, const struct receipt_check *checks,
+    const struct view_topic *topic, const struct view_group *group)
+{
+    struct cluster_view *view = batch->request->broker->view;
+
+    for (uint32_t i = 0; i < batch->entry_count && i < RECEIPT_MANY_MAX; i++) {
+        const struct receipt *receipt = checks[i].receipt;
+
+        if (checks[i].status == STATUS_OK && !is_for(receipt, topic, group) &&
+            (cluster_view_topic_by_id(view, receipt->topic) == NULL ||
+                cluster_view_group_by_id(view, receipt->group) == NULL))
+            return true;
+    }
+    return false;
+}
+
 /* Starts the entries whose handles belong to the topic and group that the request names. */
 static void on_topic(struct request *request, const struct view_topic *topic)
 {
@@ -233,6 +259,11 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     struct receipt_check checks[RECEIPT_MANY_MAX];
     struct router_target target = { .place = ROUTER_NOWHERE };
 
+    if (instance != NULL) {
+        decode_from(batch, instance, 0, checks);
+        if (may_be_ahead(batch, checks, topic, group) && request_confirm_strictly(request))
+            return;
+    }
     if (batch->kind == SHARD_OP_INVISIBLE && !batch->is_denied)
         membership_gave(broker->membership, batch->invisible_ms);
     if (topic == NULL && !batch->is_denied && !is_of_deleted_topic(batch, instance)) {
@@ -246,10 +277,10 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         struct ack_entry *entry = &batch->entries[i];
         const struct receipt *receipt = &entry->receipt;
 
-        if (is_known && i % RECEIPT_MANY_MAX == 0)
+        if (is_known && i > 0 && i % RECEIPT_MANY_MAX == 0)
             decode_from(batch, instance, i, checks);
         if (!is_known || checks[i % RECEIPT_MANY_MAX].status != STATUS_OK ||
-            receipt->topic.value != topic->id.value || receipt->group.value != group->id.value) {
+            !is_for(receipt, topic, group)) {
             entry->status = STATUS_EXPIRED;
             continue;
         }

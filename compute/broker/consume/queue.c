@@ -49,7 +49,7 @@ static bool locate_classic(struct queue_op *op, const struct view_topic *topic)
         row = cluster_view_shard_by_number(
             request->broker->view, instance->id, view_topic_shard(topic, instance, op->queue));
     if (row == NULL)
-        return !request_confirm_queues(request) &&
+        return !request_confirm_strictly(request) &&
                request_refuse_with(request, CODE_BAD_REQUEST,
                    "topic \"%s\" has %u queues, so it has no queue %d", topic->name,
                    topic->queue_count, (int)op->name.id);
@@ -66,13 +66,13 @@ static bool locate(struct queue_op *op, const struct view_topic *topic)
         cluster_view_shard_by_number(request->broker->view, request->grant.instance, number);
 
     if (row == NULL || instance == NULL || number >= instance->shard_count)
-        return (number >= SHARDS_PER_INSTANCE_MAX || !request_confirm_queues(request)) &&
+        return (number >= SHARDS_PER_INSTANCE_MAX || !request_confirm_strictly(request)) &&
                request_refuse_with(request, CODE_BAD_REQUEST,
                    "the queue's broker does not belong to this instance: take it from QueryRoute");
     uint32_t queue =
         layout_queue(view_topic_layout(topic, instance), number, (uint32_t)op->name.id);
     if (queue >= topic->queue_count)
-        return !request_confirm_queues(request) &&
+        return !request_confirm_strictly(request) &&
                request_refuse_with(request, CODE_BAD_REQUEST,
                    "topic \"%s\" has no queue %d at broker %s", topic->name, (int)op->name.id,
                    op->name.broker);

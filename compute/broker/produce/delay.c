@@ -124,7 +124,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (!request_may(request, ACCESS_PUB, ACCESS_TOPIC, bytes_from_text(topic->name)))
         return;
     if (shard == NULL && recall->handle.topic.value == topic->id.value &&
-        request_confirm_queues(request))
+        request_confirm_strictly(request))
         return;
     if (shard == NULL && recall->on_hopeless != NULL)
         recall->on_hopeless(request);

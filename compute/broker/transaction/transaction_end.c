@@ -69,7 +69,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         refuse_unknown(request, op);
         return;
     }
-    if (id->queue >= topic->queue_count && request_confirm_queues(request))
+    if (id->queue >= topic->queue_count && request_confirm_strictly(request))
         return;
     if (op->resolution == RESOLUTION_UNKNOWN && !BUG(request->broker->env, unknown_is_rollback)) {
         op->done(request); /* the transaction stays open, and is checked again */

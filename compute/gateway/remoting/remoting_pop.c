@@ -351,7 +351,7 @@ static void on_topic_of_ending(struct request *request, const struct view_topic 
     if (instance == NULL)
         return;
     if (instance->receipt_keys[0].id == 0 || !read_receipt(op, instance, topic, &receipt)) {
-        if (request_confirm_queues(request))
+        if (request_confirm_strictly(request))
             return;
         remoting_op_refuse(op, REMOTING_MESSAGE_ILLEGAL,
             "extraInfo is not the POP_CK of a message of this group and topic");

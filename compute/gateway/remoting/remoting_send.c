@@ -297,7 +297,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (!read_queue(send, &queue))
         return;
     if (queue >= topic->queue_count) {
-        if (request_confirm_queues(request))
+        if (request_confirm_strictly(request))
             return;
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
             "topic \"%s\" has %u queues, so it has no queue %lld; nothing was stored", topic->name,

@@ -464,6 +464,52 @@ Test(grpc_ack, a_deleted_topic, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+/* Another node has delivered a message with `row`, which this node's watch has not brought yet. */
+static void ack_ahead_of_the_view(const struct meta_row *row, const char *topic, const char *group)
+{
+    const struct view_instance *instance =
+        cluster_view_instance(r.node->view, (struct instance_id){ 1 });
+    struct receipt receipt;
+
+    deliver(1);
+    cr_assert_eq(ack(make_ack("missing", "g", 1), NULL), 40402); /* It caches a barrier. */
+    cr_assert_eq(receipt_decode(NULL, bytes_from_text(handles[0]), instance->id,
+                     instance->receipt_keys, &receipt),
+        STATUS_OK);
+    if (row->table == META_TABLE_TOPIC)
+        receipt.topic = row->topic.id;
+    else
+        receipt.group = row->group.id;
+    receipt_encode(NULL, &receipt, instance->receipt_keys, handles[0]);
+    fake_meta.is_watch_held = true;
+    fake_meta_put(row);
+    ask_start(&r, &asked, "AckMessage", &make_ack(topic, group, 1)->base, NULL, 3000);
+    compute_fixture_run_ms(&r, 300);
+    cr_expect_not(asked.is_done, "%s %s", topic, group);
+    fake_shard.next_ack = STATUS_OVERLOAD; /* This code proves that the shard was asked. */
+    fake_meta.is_watch_held = false;
+    fake_meta_tell();
+    ask_wait(&asked);
+    cr_expect_eq(asked_code(&asked, 0), 42900, "%s %s", topic, group);
+}
+
+Test(grpc_ack, a_node_that_is_behind_refuses_no_receipt, .init = open_fixture)
+{
+    const struct meta_row topic = { .table = META_TABLE_TOPIC,
+        .topic = { .id = { 900 },
+            .instance = { 1 },
+            .name = BYTES_LITERAL("new"),
+            .type = META_TOPIC_NORMAL,
+            .permission = META_PERM_READ_WRITE,
+            .queue_count = 1 } };
+    const struct meta_row group = { .table = META_TABLE_GROUP,
+        .group = { .id = { 900 }, .instance = { 1 }, .name = BYTES_LITERAL("new") } };
+
+    ack_ahead_of_the_view(&topic, "new", "g");
+    ack_ahead_of_the_view(&group, "one", "new");
+    compute_fixture_close(&r);
+}
+
 /* What push consumers give back: Node.js says milliseconds where it means seconds, C++ what chance
  * left in its memory, Python a second if the group's times grow. A simple consumer says itself how
  * long. */

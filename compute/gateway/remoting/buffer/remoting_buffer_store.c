@@ -230,7 +230,8 @@ static void on_topic(struct request *request, const struct view_topic *row)
         end_attempt(queue, 0);
         return;
     }
-    if (queue->id != ANY_QUEUE && queue->id >= row->queue_count && request_confirm_queues(request))
+    if (queue->id != ANY_QUEUE && queue->id >= row->queue_count &&
+        request_confirm_strictly(request))
         return;
     uint32_t id =
         queue->id == ANY_QUEUE ? queue->sends->serial % view_topic_classic_queues(row) : queue->id;
