@@ -23,6 +23,7 @@ public class Protocols extends Probe {
         ClientConfiguration.newBuilder().setEndpoints(GRPC).enableSsl(false).setRequestTimeout(Duration.ofMillis(CALL_MS)).build();
     static final Map<String, String> ids = new ConcurrentHashMap<>();
     static final Set<String> checks = ConcurrentHashMap.newKeySet();
+    static final Set<String> routedTopics = ConcurrentHashMap.newKeySet();
     static volatile long dueMs;
     static Producer grpc;
     static TransactionMQProducer classic;
@@ -65,8 +66,18 @@ public class Protocols extends Probe {
             .addProperty("city", "\u676d\u5dde = a b");
     }
 
+    /** The client corrupts its telemetry stream if two threads find the same new node, so first sends to topics take turns. */
+    static SendReceipt sendRouted(org.apache.rocketmq.client.apis.message.Message message) throws Exception {
+        if (routedTopics.contains(message.getTopic())) return grpc.send(message);
+        synchronized (routedTopics) {
+            SendReceipt receipt = grpc.send(message);
+            routedTopics.add(message.getTopic());
+            return receipt;
+        }
+    }
+
     static void sendGrpc(String topic, String kind, UnaryOperator<MessageBuilder> change) throws Exception {
-        SendReceipt receipt = grpc.send(change.apply(draft(topic, kind)).build());
+        SendReceipt receipt = sendRouted(change.apply(draft(topic, kind)).build());
         ids.put(kind, receipt.getMessageId().toString());
         see("receipt." + kind, receipt.getRecallHandle().isEmpty() ? "no recall handle" : "a recall handle");
     }
@@ -182,7 +193,7 @@ public class Protocols extends Probe {
             see("sent-on." + kindOf(view), attempt(() -> {
                 MessageBuilder copy = PROVIDER.newMessageBuilder().setTopic(target).setBody(new byte[1]);
                 view.getProperties().forEach(copy::addProperty);
-                return grpc.send(copy.build()) != null;
+                return sendRouted(copy.build()) != null;
             }));
     }
 
@@ -240,7 +251,7 @@ public class Protocols extends Probe {
             cases.put("name." + name, draft -> draft.addProperty(name, "1"));
         cases.put("group-in-normal-topic", draft -> draft.setMessageGroup("g"));
         cases.put("empty-body", draft -> draft.setBody(new byte[0]));
-        cases.forEach((name, change) -> see("accepts." + name, attempt(() -> grpc.send(change.apply(draft(topic, "text")).build()) != null)));
+        cases.forEach((name, change) -> see("accepts." + name, attempt(() -> sendRouted(change.apply(draft(topic, "text")).build()) != null)));
     }
 
     static void filters() throws Exception {
