@@ -21,8 +21,8 @@ static int check_topics(struct admin_meta *meta, const struct admin_user_move *m
                 row->topic.type == META_TOPIC_LITE
                     ? "a mirror copies no messages of a lite topic: switch all other topics, and "
                       "then add --force"
-                    : "copy it with `tidectl mirror run`, or add --force to leave its messages "
-                      "behind",
+                    : "copy the topic with `tidectl mirror run`, or add --force to move the users "
+                      "without the topic's messages",
                 "instance %s has no copy of topic %s, so no user was moved", move->target, name);
         if (copy->topic.mirror == META_MIRROR_FOLLOWING)
             return admin_fail(meta->admin, ADMIN_CONFLICT, WHAT,
