@@ -431,6 +431,12 @@ static void judge_zone(struct health_judge *judge, struct bytes zone)
     FIND(judge, HEALTH_ZONE, zone, "The loss of this zone would stop %s%s%s%s.",
         is_metadata ? "the metadata service" : "", is_metadata && names[0] != 0 ? ", and " : "",
         names[0] != 0 ? "the shards of these instances: " : "", names);
+    if (facts->is_dev) { /* `dev add` would only add another node on the same host. */
+        ADVISE(judge, "A local cluster runs on one host, so it cannot avoid this. In production, "
+                      "use three zones (--zone).");
+        COMMAND(judge, "tidectl dev status");
+        return;
+    }
     ADVISE(judge, "%s",
         is_metadata ? "Run voters and storage nodes in three zones (--zone)."
                     : "Run storage nodes in three zones (--zone). The cluster then spreads the "

@@ -454,6 +454,10 @@ Test(health, what_the_loss_of_a_zone_closes)
     nodes[S1].row.zone = nodes[S2].row.zone = BYTES_LITERAL("rack");
     cr_assert_str_eq(zones(), "rack: the shards of these instances: shop. ");
     cr_assert_eq(health_worst(&report), HEALTH_INFO);
+    cr_assert_str_eq(report.findings[0].command, "tidectl token create --role storage");
+    facts.is_dev = true; /* Another node would run on the same host. */
+    (void)zones();
+    cr_assert_str_eq(report.findings[0].command, "tidectl dev status");
     members[0].zone = members[2].zone = BYTES_LITERAL("rack");
     cr_assert_str_eq(
         zones(), "rack: the metadata service, and the shards of these instances: shop. ");
