@@ -273,6 +273,9 @@ void health_mirror_states_judge(
 void health_judge(const struct health_facts *facts, struct health_report *out);
 /* Has it a finding that may pass by itself? */
 bool health_may_pass(const struct health_report *report);
+/* Returns true if health_confirm would remove a warning or a critical finding. That fault may have
+ * just begun, so only a further look can tell whether it lasts. */
+bool health_has_new_fault(const struct health_report *first, const struct health_report *second);
 /* Takes those out of `second` that may pass and were not in `first`. */
 void health_confirm(const struct health_report *first, struct health_report *second);
 /* INFO also if there is none. */

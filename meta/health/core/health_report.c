@@ -53,6 +53,23 @@ static bool was_there(const struct health_report *first, const struct health_fin
     return first->omitted_count > 0;
 }
 
+static bool is_confirmed(const struct health_report *first, const struct health_finding *finding)
+{
+    return !health_rules[finding->kind].passes || finding->kind == HEALTH_NO_LEADER ||
+           was_there(first, finding);
+}
+
+bool health_has_new_fault(const struct health_report *first, const struct health_report *second)
+{
+    for (uint32_t i = 0; i < second->count; i++) {
+        const struct health_finding *finding = &second->findings[i];
+
+        if (health_rules[finding->kind].severity != HEALTH_INFO && !is_confirmed(first, finding))
+            return true;
+    }
+    return false;
+}
+
 void health_confirm(const struct health_report *first, struct health_report *second)
 {
     uint32_t kept_count = 0;
@@ -60,8 +77,7 @@ void health_confirm(const struct health_report *first, struct health_report *sec
     for (uint32_t i = 0; i < second->count; i++) {
         const struct health_finding *finding = &second->findings[i];
 
-        if (!health_rules[finding->kind].passes || finding->kind == HEALTH_NO_LEADER ||
-            was_there(first, finding))
+        if (is_confirmed(first, finding))
             memmove(&second->findings[kept_count++], finding, sizeof(*finding));
     }
     second->count = kept_count;

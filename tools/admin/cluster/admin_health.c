@@ -6,12 +6,13 @@
 #include "tools/admin/cluster/cluster_json.h"
 #include "tools/admin/cluster/health_gather.h"
 
-#define AGAIN_MS 1500u /* a failover or an election fits */
+#define AGAIN_MS  1500u /* a failover or an election fits */
+#define LOOKS_MAX 3u    /* While many shards move, every look finds another one closed. */
 
 /* It ends with the session, because its connections do. */
 struct check {
     struct admin_meta meta; /* not admin->service, which cannot be opened without a leader */
-    struct health_report first, second;
+    struct health_report looks[LOOKS_MAX];
 };
 
 static struct json_value *report_json(const struct health_report *report)
@@ -52,19 +53,24 @@ static int health(
     struct admin *admin, UNUSED const struct admin_args *args, struct json_value **out)
 {
     struct check *check = (struct check *)mem_alloc(admin->mem, sizeof(*check));
-    const struct health_report *report = &check->first;
+    struct health_report *report = check->looks;
     struct health_facts facts;
 
     ADMIN_TRY(admin_meta_open(admin, &check->meta));
-    bool is_whole = look(&check->meta, &facts, &check->first);
-    if (is_whole && facts.has_leader && health_may_pass(&check->first)) {
-        /* Without a leader there is no second look: the first one has waited for it. */
+    bool is_whole = look(&check->meta, &facts, report);
+    /* Without a leader there is no second look: the first one has waited for it. */
+    bool is_in_doubt = is_whole && facts.has_leader && health_may_pass(report);
+    while (is_in_doubt) {
+        const struct health_report *before = report;
+
         is_whole =
-            admin_pause(admin, AGAIN_MS, UINT64_MAX) && look(&check->meta, &facts, &check->second);
-        if (is_whole) {
-            health_confirm(&check->first, &check->second);
-            report = &check->second;
-        }
+            admin_pause(admin, AGAIN_MS, UINT64_MAX) && look(&check->meta, &facts, report + 1);
+        if (!is_whole)
+            break;
+        report++;
+        is_in_doubt = report + 1 < check->looks + LOOKS_MAX && health_has_new_fault(before, report);
+        if (!is_in_doubt)
+            health_confirm(before, report);
     }
     if (!is_whole)
         admin_note(admin, "note: --timeout was too short to confirm these findings");

@@ -517,6 +517,26 @@ Test(health, what_passes_counts_only_if_it_is_seen_twice)
     cr_assert_eq(report.findings[1].kind, HEALTH_COMPUTE_LOST);
 }
 
+Test(health, a_fault_that_begins_between_two_looks_needs_a_third)
+{
+    static struct health_report first, second;
+
+    make_well();
+    nodes[S1].is_silent = true;
+    health_judge(&facts, &first);
+    cr_assert(health_may_pass(&first));
+    nodes[S2].is_silent = true;
+    health_judge(&facts, &second);
+    cr_assert_not(health_has_new_fault(&first, &second), "a new remark needs no action");
+    shards[0].state = SHARD_REPORT_OPENS;
+    health_judge(&facts, &second);
+    cr_assert(health_has_new_fault(&first, &second));
+    health_judge(&facts, &report);
+    cr_assert_not(health_has_new_fault(&second, &report));
+    health_confirm(&second, &report);
+    cr_assert_eq(health_worst(&report), HEALTH_CRITICAL);
+}
+
 Test(health, a_shard_that_is_closed_after_no_compute_node_served_counts)
 {
     static struct health_report first;
