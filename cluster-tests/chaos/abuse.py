@@ -2,6 +2,7 @@
 
 import contextlib
 import random
+import re
 import socket
 import ssl
 import subprocess
@@ -9,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cluster import CLIENT_PORT, HTTP_PORT, Node
+from lab import run
 from loads import ROOT
 
 FLOODS = ("reset", "continuation", "settings", "ping", "window", "empty-data", "priority", "zero-window", "slow-reader", "half-body",
@@ -43,6 +45,14 @@ def resident_mib(node: Node) -> float:
 
 def descriptors(node: Node) -> int:
     return sum(1 for _ in Path(f"/proc/{node.process.pid}/fd").iterdir())
+
+
+def client_connections(node: Node) -> int:
+    """Counts the connections to the node's client port that are established at both ends. The clients run in this namespace."""
+    established, address = ("ss", "-Htn", "state", "established"), f"{node.address}:{CLIENT_PORT}"
+    at_clients = run(*established, "dst", address)
+    at_node = run("nsenter", f"--net=/proc/{node.process.pid}/ns/net", *established, "src", address)
+    return len(set(re.findall(r":(\d+)\s", at_clients)) & set(re.findall(r":(\d+)\s", at_node)) - {str(CLIENT_PORT)})
 
 
 def send_garbage(node: Node, draw: random.Random, count: int) -> int:

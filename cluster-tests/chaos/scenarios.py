@@ -223,13 +223,19 @@ def slow_network(t: Trial) -> None:
 def resets(t: Trial) -> None:
     """A storm of TCP resets, and a node whose death leaves half-open connections. No descriptor may leak."""
     c = t.cluster
-    before = {node: abuse.descriptors(node) for node in c.nodes}
+
+    def own_descriptors(node: Node) -> int:
+        # Clients that fail over keep their further connections to the surviving node, and that is no leak.
+        return abuse.descriptors(node) - abuse.client_connections(node)
+
+    before = {node: own_descriptors(node) for node in c.nodes}
     t.expect_resets()
     t.suffer(f.resets(2))
     t.official_s = JAVA_AFTER_SILENCE | CLASSIC_AFTER_SILENCE
     t.suffer(f.hide_closes(owner := c.owner()), f.kill(owner))
-    t.check(t.happens(lambda: all(abuse.descriptors(node) <= count + 16 for node, count in before.items()), 30), "no descriptors leak",
-            {node.name: (count, abuse.descriptors(node)) for node, count in before.items()})
+    # A node's TCP keepalive ends a half-open connection after 90 s.
+    t.check(t.happens(lambda: all(own_descriptors(node) <= count + 8 for node, count in before.items()), 90), "no descriptors leak",
+            {node.name: (count, own_descriptors(node)) for node, count in before.items()})
 
 
 # ---- clocks ----
