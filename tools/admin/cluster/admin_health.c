@@ -59,8 +59,8 @@ static int health(
     ADMIN_TRY(admin_meta_open(admin, &check->meta));
     bool is_whole = look(&check->meta, &facts, report);
     /* Without a leader there is no second look: the first one has waited for it. */
-    bool is_in_doubt = is_whole && facts.has_leader && health_may_pass(report);
-    while (is_in_doubt) {
+    bool looks_again = is_whole && facts.has_leader && health_may_pass(report);
+    while (looks_again) {
         const struct health_report *before = report;
 
         is_whole =
@@ -68,8 +68,8 @@ static int health(
         if (!is_whole)
             break;
         report++;
-        is_in_doubt = report + 1 < check->looks + LOOKS_MAX && health_has_new_fault(before, report);
-        if (!is_in_doubt)
+        looks_again = report + 1 < check->looks + LOOKS_MAX && health_has_new_fault(before, report);
+        if (!looks_again)
             health_confirm(before, report);
     }
     if (!is_whole)
