@@ -16,7 +16,7 @@ concurrency:
 jobs:
   nightly:
     runs-on: [self-hosted, linux]
-    timeout-minutes: 900
+    timeout-minutes: 1400
     steps:
       - uses: actions/checkout@v5
         with:
