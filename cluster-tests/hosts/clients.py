@@ -61,6 +61,7 @@ class Clients:
         (self.directory / "stop").touch()
         until("the clients end", lambda: all(process.poll() is not None for process in self.processes), 240)
         verdicts = []
+        log = "".join(path.read_text() for path in self.directory.glob("**/rocketmq_client_go*.log"))
         for name in LANGUAGES:
             history = self.directory / f"{name}.jsonl"
             events = [json.loads(line) for line in history.read_text().splitlines()]
@@ -68,10 +69,12 @@ class Clients:
                                     check=False)
             # Go's Ack hides a good answer: its history says "unknown" then.
             errors = [e for e in events if e.get("text", "unknown") != "unknown"]
+            # Go's Receive cancels its context after a complete response, and can mistake that for a timeout. It logs each real failure.
+            if name == "go" and "recv msg err" not in log:
+                errors = [e for e in errors if (e["t"], e["text"]) != ("receive-error", "[error] CODE=DEADLINE_EXCEEDED")]
             verdicts += [(judged.returncode == 0, f"{name}: nothing is lost: {judged.stdout.strip()}"),
                          (not errors, f"{name}: {len(errors)} errors {errors[:3] or ''}"),
                          (out_of_order(events) == 0, f"{name}: each queue has the order of the sends")]
         # Java tries a send once here. Go takes the number of attempts from the server, and logs each that fails.
-        log = "".join(path.read_text() for path in self.directory.glob("**/rocketmq_client_go*.log"))
         verdicts.append((log != "" and "failed to send" not in log, f"go: {log.count('failed to send')} sends were tried again"))
         return verdicts
