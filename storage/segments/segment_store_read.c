@@ -126,11 +126,13 @@ static void read_bad(struct segment_store_read *op, struct segment *segment)
     if (op->is_quiet)
         return;
     store->stats.reads_corrupt++;
-    LOG_EVENT(store->env, LOG_WARN, "segment.corrupt",
-        "shard=%llu epoch=%llu seq=%u index=%llu volume=%u position=%llu",
-        (unsigned long long)segment->id.shard.value, (unsigned long long)segment->id.epoch,
-        segment->id.seq, (unsigned long long)index, op->volume == NULL ? 0 : op->volume->number,
-        (unsigned long long)op->position);
+    /* A replay asks for every block of a lost volume, in both directions. One line covers a run. */
+    if (!segment->has_bad || u64_max(index, segment->bad_at) - u64_min(index, segment->bad_at) != 1)
+        LOG_EVENT(store->env, LOG_WARN, "segment.corrupt",
+            "shard=%llu epoch=%llu seq=%u index=%llu volume=%u position=%llu",
+            (unsigned long long)segment->id.shard.value, (unsigned long long)segment->id.epoch,
+            segment->id.seq, (unsigned long long)index, op->volume == NULL ? 0 : op->volume->number,
+            (unsigned long long)op->position);
     if (BUG(store->env, corrupt_is_absent))
         return;
     if (segment->sealed_length != SEGMENT_OPEN) {

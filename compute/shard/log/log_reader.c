@@ -5,11 +5,11 @@
 #include "compute/shard/log/log_sets.h"
 #include "net/proto/format.h"
 
-#define DEADLINE_MS   5000u
+#define DEADLINE_MS       5000u
 #define SHORT_DEADLINE_MS 1000u /* for a hint, and for the later blocks of a list */
-#define RETRY_MS      50u
-#define ABSENT_ROUNDS 10u
-#define CONFIRM_LOOKS 32u /* over a second; then a reader with `attempt_max` gives up */
+#define RETRY_MS          50u
+#define ABSENT_ROUNDS     10u
+#define CONFIRM_LOOKS     32u /* over a second; then a reader with `attempt_max` gives up */
 
 enum reader_state { IDLE, CALLING, WAITING, UNPACKING, SETTLING };
 
@@ -163,7 +163,7 @@ static void confirm_step(struct env_timer *timer)
 
     if (follow(reader))
         read_call(reader);
-    else if (log_sets_confirm(reader->link->sets, &reader->ticket))
+    else if (reader->skips_confirmation || log_sets_confirm(reader->link->sets, &reader->ticket))
         settle(reader, lost(reader));
     else if (++reader->look_count > CONFIRM_LOOKS && reader->attempt_max > 0)
         settle(reader, STATUS_UNAVAILABLE);
@@ -198,7 +198,8 @@ static void failed(struct log_reader *reader, enum status status)
     if (status == STATUS_CORRUPT || is_absent(reader, status))
         reader->corrupt |= 1u << reader->replica;
     if (is_round_over && (round & (round - 1)) == 0 && /* 1, 2, 4, 8... */
-        !reader->is_quiet && !reader->is_hint)
+        !reader->is_quiet && !reader->is_hint &&
+        !(reader->skips_confirmation && is_corrupt(reader))) /* The caller logs whole ranges. */
         LOG_EVENT(reader->env, LOG_WARN, "log_read.failed",
             "shard=%llu position=%llu replica=%u status=%s attempt=%u",
             (unsigned long long)reader->segment.id.shard.value,

@@ -38,6 +38,8 @@ struct log_reader {
     /* in: The caller can do without the blocks. The reader then asks each replica once, with a
      * short timeout. It logs nothing, and reports UNAVAILABLE in place of CORRUPT or `is_lost`. */
     bool is_hint;
+    /* in: The caller confirms the replica sets itself, before it acts on CORRUPT or `is_lost`. */
+    bool skips_confirmation;
     void (*done)(struct log_reader *reader); /* in: never inside log_reader_read() */
     void *context;                           /* in */
     /* out: OK with >= 1 block from `position` on, `raw` is the caller's to take; NOT_FOUND: no

@@ -2,8 +2,10 @@
 #include "compute/shard/log/log_replay.h"
 
 #include "base/assert.h"
+#include "compute/shard/log/log_sets.h"
 
 #define READ_BYTES (1u << 20)
+#define CONFIRM_MS 10u
 
 /* The cache goes too: it may have blocks at positions that the log gives to others. */
 static void drop_prefix(struct log_replay *op)
@@ -17,10 +19,47 @@ static void drop_prefix(struct log_replay *op)
     raw_cache_init(&core->cache, core->mem, core->limits.cache_bytes_max);
 }
 
+static uint64_t newest_set_index(const struct log_replay *op)
+{
+    uint64_t newest = 0;
+
+    for (uint32_t i = 0; i < op->segments->count; i++) {
+        struct meta_segment row = op->segments->segments[i].row;
+
+        (void)log_sets_follow(op->link->sets, &row);
+        newest = u64_max(newest, row.set_index);
+    }
+    return newest;
+}
+
+/* The result counts only if the readers asked the current replicas for the missing blocks. */
+static void confirm_losses(struct env_timer *timer)
+{
+    struct log_replay *op = CONTAINER_OF(timer, struct log_replay, timer);
+
+    if (op->is_cancelled) {
+        op->status = STATUS_CANCELLED;
+        op->done(op);
+    } else if (!log_sets_confirm(op->link->sets, &op->ticket)) {
+        env_timer_after_ms(op->env, timer, CONFIRM_MS, confirm_losses);
+    } else if (newest_set_index(op) == op->set_index) {
+        op->done(op);
+    } else {
+        drop_prefix(op);
+        log_replay_submit(op);
+        op->confirms_each_loss = true;
+    }
+}
+
 static void finish(struct log_replay *op)
 {
     log_reader_deinit(&op->readers[0]);
     log_reader_deinit(&op->readers[1]);
+    if (op->has_unconfirmed_loss) {
+        op->ticket = 0;
+        confirm_losses(&op->timer);
+        return;
+    }
     if (op->status != STATUS_OK && op->resumed_at != 0 && !op->is_cancelled) {
         drop_prefix(op);
         log_replay_submit(op);
@@ -156,6 +195,16 @@ static void looked(struct log_replay *op, const struct block_header *header)
 /* ---- losses ------------------------------------------------------------------------------------
  */
 
+static void share_confirmation(struct log_replay *op, const struct log_reader *reader)
+{
+    if (reader->skips_confirmation) {
+        op->has_unconfirmed_loss = true;
+    } else if (!op->confirms_each_loss) {
+        op->set_index = newest_set_index(op);
+        op->readers[0].skips_confirmation = op->readers[1].skips_confirmation = true;
+    }
+}
+
 static void note_loss(struct log_replay *op, uint64_t position)
 {
     const struct log_segment *segment = segment_map_find(op->segments, position);
@@ -266,6 +315,8 @@ static void on_read(struct log_reader *reader)
         over(op, STATUS_CORRUPT);
         return;
     }
+    if (is_unknown || reader->is_lost)
+        share_confirmation(op, reader);
     if (is_unknown)
         note_loss(op, reader->position);
     if (op->is_looking && (is_unknown || reader->is_lost)) {
@@ -333,6 +384,7 @@ void log_replay_submit(struct log_replay *op)
     op->raw_bytes = 0;
     op->is_looking = true;
     op->is_whole = op->has_more_losses = false;
+    op->has_unconfirmed_loss = op->confirms_each_loss = false;
     op->gap_count = 0;
     op->loss_count = 0;
     for (int i = 0; i < 2; i++) {

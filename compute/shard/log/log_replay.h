@@ -6,7 +6,8 @@
  * A block that no replica has, and that was given up, is a gap: what it said of deliveries is taken
  * as not said. If a part of the checkpoint may have been in it, the log is folded from its first
  * block on. One that was not given up ends the replay, but not before all like it are found: a
- * person is to see them together.
+ * person is to see them together. A confirmation (log_sets.h) takes a Raft commit, and thousands
+ * of blocks may be missing. All but the first of them therefore share one, at the replay's end.
  *
  * A replay may go on where an earlier one ended, a standby's. That is a short cut and no more: a
  * prefix that is not of this log is dropped, and after any failure the replay begins without it. */
@@ -55,6 +56,11 @@ struct log_replay {
     uint64_t look;     /* at this position */
     bool is_whole;     /* it began with the log's first block */
     bool is_over, is_cancelled;
+    bool has_unconfirmed_loss;
+    bool confirms_each_loss; /* Replicas have moved, so a shared confirmation may fail again. */
+    uint64_t set_index;      /* of the log's newest replica set, at the first missing block */
+    uint64_t ticket;         /* of log_sets_confirm() */
+    struct env_timer timer;
     struct log_reader readers[2];
     struct env_req deferred;
 };

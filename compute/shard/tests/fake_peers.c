@@ -224,6 +224,7 @@ static void meta_on_timer(struct env_timer *timer)
     } else if (call->method == META_BARRIER) {
         call->status = fake->is_meta_down ? STATUS_TIMEOUT : STATUS_OK;
         call->barrier_index = fake->barrier_index;
+        fake->barrier_count++;
     } else {
         if (!is_lost && !pending->is_applied)
             meta_apply(pending);

@@ -52,7 +52,7 @@ struct fake {
     uint32_t segment_count;
     uint64_t fence_epoch;
     struct owner_id fence_owner;
-    uint64_t meta_index, barrier_index;
+    uint64_t meta_index, barrier_index, barrier_count;
     bool is_shared; /* by shards whose segments it does not know: their empty appends succeed */
     bool is_node_down[REPLICAS_MAX];
     bool is_node_removed[REPLICAS_MAX];

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "compute/shard/log/log_reader.h"
+#include "compute/shard/log/log_replay.h"
 #include "compute/shard/log/log_sets.h"
 #include "compute/shard/log/tests/log_fixture.h"
 
@@ -113,4 +114,93 @@ Test(log_sets, a_block_is_lost_only_when_the_leader_has_confirmed_the_set)
     log_reader_read(&reader);
     cr_assert(log_fixture_wait(&fixture));
     cr_assert_eq(reader.status, STATUS_UNAVAILABLE);
+}
+
+/* ---- a replay that misses many blocks -------------------------------------------------------- */
+
+#define MISSING_FIRST 5u
+#define MISSING_END   35u
+
+static struct log_replay replay;
+static struct shard_core core;
+
+static void on_replay(UNUSED struct log_replay *done)
+{
+    log_fixture_done();
+}
+
+static void flip_blocks(void)
+{
+    for (uint32_t i = MISSING_FIRST; i < MISSING_END; i++)
+        fixture.fake->segments[0].replicas[0]->blocks[i].frame[BLOCK_HEADER_BYTES] ^= 1;
+}
+
+static void start_replay(void)
+{
+    struct shard_limits limits = shard_core_limits(&(struct shard_limits){ 0 });
+
+    flip_blocks();
+    shard_core_init(&core, fixture.env->mem, &limits);
+    replay = (struct log_replay){ .env = fixture.env,
+        .link = fixture.link,
+        .segments = &fixture.segments,
+        .core = &core,
+        .end = LOG_FIXTURE_BLOCKS,
+        .done = on_replay };
+    log_replay_submit(&replay);
+}
+
+/* The loss is accepted, and the watch starts to lag after the first confirmation. */
+static void start_replay_with_lagging_watch(void)
+{
+    fixture.segments.segments[0].row.lost_first = MISSING_FIRST;
+    fixture.segments.segments[0].row.lost_end = MISSING_END;
+    start_replay();
+    cr_assert(env_sim_run_while_not(fixture.world, &core.state.has_gap, SECOND_NS));
+    fixture.fake->barrier_index = 9;
+    run_s(30);
+    cr_assert_not(fixture.is_done);
+}
+
+static void expect_replay(enum status status)
+{
+    cr_assert(log_fixture_wait(&fixture));
+    cr_expect_eq(replay.status, status);
+    shard_core_deinit(&core);
+}
+
+Test(log_sets, the_missing_blocks_of_a_replay_share_a_barrier)
+{
+    start_replay();
+    expect_replay(STATUS_CORRUPT);
+    cr_assert_eq(replay.loss_count, 1);
+    cr_expect_eq(replay.losses[0].first, MISSING_FIRST);
+    cr_expect_eq(replay.losses[0].end, MISSING_END);
+    cr_expect_eq(fixture.fake->barrier_count, 2, "%lu barriers", fixture.fake->barrier_count);
+}
+
+Test(log_sets, a_replay_ends_when_the_watch_confirms_its_gaps)
+{
+    start_replay_with_lagging_watch();
+    watch->on_index(9, 0, false, watch->context);
+    expect_replay(STATUS_OK);
+    cr_expect_eq(replay.gap_count, MISSING_END - MISSING_FIRST);
+}
+
+Test(log_sets, a_replay_starts_again_if_its_replicas_have_moved)
+{
+    start_replay_with_lagging_watch();
+    flip_blocks(); /* The new set has intact copies. */
+    tell(0, 9, false);
+    watch->on_index(9, 0, false, watch->context);
+    expect_replay(STATUS_OK);
+    cr_expect_eq(replay.gap_count, 0);
+    cr_expect_eq(replay.block_count, LOG_FIXTURE_BLOCKS);
+}
+
+Test(log_sets, a_replay_that_waits_for_the_watch_can_be_cancelled)
+{
+    start_replay_with_lagging_watch();
+    log_replay_cancel(&replay);
+    expect_replay(STATUS_CANCELLED);
 }
