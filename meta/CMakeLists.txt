@@ -64,7 +64,7 @@ tide_test(authority_tests
 tide_test(renewal_tests
     SOURCES security/tests/test_certificate_renewal.c tests/meta_fixture.c USES tide_program tide_meta tide_env_sim LABEL sim)
 tide_test(voters_sim_tests COST 2
-    SOURCES tests/meta_fixture.c tests/test_leader.c voters/tests/test_succession.c voters/tests/test_survivor.c voters/tests/test_voters.c voters/tests/test_voters_bad.c voters/tests/test_voters_change.c tests/voters_fixture.c security/tests/test_seal_keeper.c
+    SOURCES tests/meta_fixture.c tests/test_leader.c voters/tests/test_succession.c voters/tests/test_survivor.c voters/tests/test_voters.c voters/tests/test_voters_bad.c voters/tests/test_voters_change.c tests/voters_fixture.c tests/voters_watch.c security/tests/test_seal_keeper.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
     SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c state/cold/tests/*.c state/store/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_fitness.c tests/test_lease.c tests/test_space_rule.c voters/tests/test_voters_rule.c

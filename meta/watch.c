@@ -476,7 +476,15 @@ static struct instance_id instance_of(struct store *store, const struct meta_sco
     return table == META_TABLE_USER ? row.user.instance : row.instance.id;
 }
 
-void watch_begin(struct watch *watch, struct rpc_request *request)
+bool watch_is_behind(const struct watch *watch, const struct rpc_request *request)
+{
+    struct meta_watch_request wanted;
+    struct reader in = { request->payload };
+
+    return meta_watch_request_decode(&in, &wanted) == STATUS_OK && wanted.from_index > watch->index;
+}
+
+void watch_begin(struct watch *watch, struct rpc_request *request, bool is_current)
 {
     struct meta_watch_request wanted;
     struct meta_scope scope;
@@ -497,9 +505,8 @@ void watch_begin(struct watch *watch, struct rpc_request *request)
             request, watch->is_stopped ? STATUS_UNAVAILABLE : STATUS_OVERLOAD, BYTES_NONE);
         return;
     }
-    /* Who has seen more than we have would go back in time; only a leader may say that it must. */
-    bool is_behind =
-        wanted.from_index > watch->index && !watch->options.leads(watch->options.context);
+    /* A watcher that is ahead would go back in time. That is right only after a restore. */
+    bool is_behind = wanted.from_index > watch->index && !is_current;
     /* A voter that a recovery has left behind may still lead its old majority. */
     is_behind |= witness_era(wanted.from_index) > witness_era(watch->index);
     /* A recovery needs storage nodes and operators, so they may begin with a stale state. A compute

@@ -20,7 +20,6 @@ struct watch_options {
     struct store *store;                /* borrowed */
     uint64_t ring_bytes;                /* of recent changes */
     uint64_t (*time_ms)(void *context); /* cluster time */
-    bool (*leads)(void *context);       /* this voter has all that was ever answered */
     bool (*is_alone)(void *context);    /* this voter has heard of no leader for a while */
     /* False: the state may be older than one that a watcher has seen. May be NULL. */
     bool (*is_trusted)(void *context, bool has_state);
@@ -37,8 +36,11 @@ uint64_t watch_index(const struct watch *watch);
 void watch_publish(struct watch *watch, uint64_t index, const struct store_changes *changes);
 /* The store holds another state than what was published led to: all begin again. */
 void watch_restart(struct watch *watch);
-/* Takes the request: answers it when the watcher goes. */
-void watch_begin(struct watch *watch, struct rpc_request *request);
+/* True if the request's sender has seen a higher index than this voter has published. */
+bool watch_is_behind(const struct watch *watch, const struct rpc_request *request);
+/* Takes the request: answers it when the watcher goes. A watcher that is ahead is refused, unless
+ * `is_current` says that this voter has every committed command. */
+void watch_begin(struct watch *watch, struct rpc_request *request, bool is_current);
 void watch_stop(struct watch *watch); /* answers all, takes no more */
 /* All go elsewhere: this voter hears of nothing new. */
 void watch_send_away(struct watch *watch);

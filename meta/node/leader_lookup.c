@@ -35,10 +35,8 @@ bool leader_lookup_address(struct metadata_node *node, char *out, size_t out_byt
     return status == STATUS_OK && visit.is_found;
 }
 
-bool leader_lookup_leads(void *context)
+bool leader_lookup_leads(struct metadata_node *node)
 {
-    struct metadata_node *node = (struct metadata_node *)context;
-
     return !metadata_node_is_several(node) || node->raft == NULL ||
            raft_node_status(node->raft).is_leader;
 }

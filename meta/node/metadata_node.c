@@ -386,7 +386,6 @@ void metadata_node_assemble(struct metadata_node *node)
         .store = node->store,
         .ring_bytes = config->watch_ring_bytes,
         .time_ms = cluster_time,
-        .leads = leader_lookup_leads,
         .is_alone = leader_lookup_is_alone,
         .is_trusted = is_trusted,
         .open = row_open,

@@ -171,7 +171,8 @@ bool metadata_node_address_join(struct metadata_node *node, struct meta_client_o
 uint32_t metadata_node_election_ms(const struct metadata_node *node);
 
 /* leader_lookup.c. */
-bool leader_lookup_leads(void *context); /* so that its state has all that was ever answered */
+/* This does not prove that its state is current: see service_barrier_before(). */
+bool leader_lookup_leads(struct metadata_node *node);
 /* Now and then: who follows us goes elsewhere when nobody leads for a while. */
 void leader_lookup_look(struct metadata_node *node);
 bool leader_lookup_is_missing(const struct metadata_node *node); /* for a while */
@@ -207,6 +208,11 @@ void service_operators_on_request(struct rpc_request *request, void *context);
 /* service_barrier.c */
 void service_backup_on_request(struct rpc_request *request, void *context);
 void service_barrier_on_request(struct rpc_request *request, void *context);
+/* Calls `serve` when the state has every command that was answered before now, or refuses the
+ * request. Being the leader is not enough for that: a new leader may not have applied its log yet,
+ * and a deposed leader may not know of its successor. The context of `serve` is the node. */
+void service_barrier_before(
+    struct metadata_node *node, struct rpc_request *request, rpc_handler serve);
 void service_barrier_submit(struct metadata_node *node); /* of a closing node: they are refused */
 
 /* metadata_node_apply.c: Raft's callbacks. The context is the node. */

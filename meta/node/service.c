@@ -175,9 +175,21 @@ static void on_gauges(struct rpc_request *request, void *context)
     probe_service_answer(node->env, request, put_nodes, node);
 }
 
+static void on_current_watch(struct rpc_request *request, void *context)
+{
+    watch_begin(((struct metadata_node *)context)->watch, request, true);
+}
+
 static void on_watch(struct rpc_request *request, void *context)
 {
-    watch_begin(((struct metadata_node *)context)->watch, request);
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    if (!watch_is_behind(node->watch, request) || !leader_lookup_leads(node))
+        watch_begin(node->watch, request, false);
+    else if (BUG(node->env, watch_trusts_any_leader))
+        on_current_watch(request, node);
+    else
+        service_barrier_before(node, request, on_current_watch);
 }
 
 /* Each of the leader's duties answers its calls itself if they go well. */

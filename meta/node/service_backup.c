@@ -74,7 +74,7 @@ static void note(struct metadata_node *node, const struct tls_peer *peer, uint32
     events_service_backup(&node->events, caller, secret_count);
 }
 
-void service_backup_on_request(struct rpc_request *request, void *context)
+static void serve(struct rpc_request *request, void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
     struct reader in = { request->payload };
@@ -82,10 +82,6 @@ void service_backup_on_request(struct rpc_request *request, void *context)
 
     if (BACKUP_TAKE(&in, ask) != STATUS_OK || ask.after_user >= INT64_MAX) {
         service_refuse(node, request, STATUS_INVALID);
-        return;
-    }
-    if (!leader_lookup_leads(node)) {
-        service_refuse(node, request, STATUS_NOT_LEADER);
         return;
     }
     size_t size_bytes = ANSWER_BYTES + META_ROW_BYTES_MAX;
@@ -98,4 +94,10 @@ void service_backup_on_request(struct rpc_request *request, void *context)
         request, status, status == STATUS_OK ? writer_slice(&secrets.out) : BYTES_NONE);
     explicit_bzero(secrets.out.base, size_bytes);
     mem_free(node->env->mem, secrets.out.base);
+}
+
+/* With stale counters, a restored cluster would issue ids a second time. */
+void service_backup_on_request(struct rpc_request *request, void *context)
+{
+    service_barrier_before((struct metadata_node *)context, request, serve);
 }

@@ -39,20 +39,21 @@ static bool visit(void *context, UNUSED uint64_t key, struct bytes item)
     return true;
 }
 
-void service_operators_on_request(struct rpc_request *request, void *context)
+static void serve(struct rpc_request *request, void *context)
 {
     struct metadata_node *node = (struct metadata_node *)context;
     const size_t size_bytes = (size_t)OPERATORS_MAX * OPERATORS_ENTRY_BYTES;
-
-    if (!leader_lookup_leads(node)) {
-        service_refuse(node, request, STATUS_NOT_LEADER);
-        return;
-    }
     struct writer out = writer_make(mem_alloc(node->env->mem, size_bytes), size_bytes);
+
     enum status status = store_item_each(
         node->store, &(struct bill_keys){ STORE_KIND_OPERATOR, 0, UINT64_MAX }, visit, &out);
     if (status == STATUS_OK)
         status = writer_done(&out);
     rpc_request_answer(request, status, status == STATUS_OK ? writer_slice(&out) : BYTES_NONE);
     mem_free(node->env->mem, out.base);
+}
+
+void service_operators_on_request(struct rpc_request *request, void *context)
+{
+    service_barrier_before((struct metadata_node *)context, request, serve);
 }

@@ -1,5 +1,5 @@
 /* Who leads, as each of three voters tells it, and that the duties go with the lead. */
-#include "meta/tests/voters_fixture.h"
+#include "meta/tests/voters_watch.h"
 
 #define SETTLE_NS 60000000000ull
 
@@ -176,5 +176,121 @@ Test(leader, the_wait_has_an_end)
     cr_expect_leq(leave(fixture, leader, -1), ELECTION_NS + ELECTION_NS / 10);
     cr_expect_neq(agreed_leader(fixture), leader);
     voters_fixture_heal(fixture); /* a connect over a cut link never ends */
+    voters_fixture_destroy(fixture);
+}
+
+/* ---- a leader's state may be stale ----------------------------------------------------------- */
+
+static void run_for(struct voters_fixture *fixture, uint64_t ns)
+{
+    for (ns += env_sim_now_ns(fixture->world); env_sim_now_ns(fixture->world) < ns;)
+        voters_fixture_step(fixture);
+}
+
+static void commit_commands(struct voters_fixture *fixture)
+{
+    for (unsigned wanted = fixture->acked + 5; fixture->acked < wanted || fixture->inflight > 0;) {
+        voters_fixture_issue(fixture, fixture->acked < wanted);
+        voters_fixture_step(fixture);
+    }
+}
+
+/* A power cut takes the state back to its last checkpoint, and the election comes before the log is
+ * applied again. */
+Test(leader, a_new_leader_serves_no_older_state)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        unsigned leader;
+        struct voters_fixture *fixture = three(seed, &leader);
+        struct voters_watch watches[VOTERS];
+
+        commit_commands(fixture);
+        for (unsigned i = 0; i < VOTERS; i++) {
+            voters_fixture_crash(fixture, i);
+            voters_fixture_start(fixture, i);
+            voters_watch_open(&watches[i], fixture, i);
+        }
+        for (unsigned served_count = 0; served_count < VOTERS; voters_fixture_step(fixture)) {
+            served_count = 0;
+            for (unsigned i = 0; i < VOTERS; i++) {
+                voters_watch_ask(&watches[i], fixture->answered);
+                served_count += watches[i].served_count > 0;
+            }
+        }
+        for (unsigned i = 0; i < VOTERS; i++) {
+            cr_expect_eq(watches[i].older_count, 0, "seed %lu", seed);
+            voters_watch_close(&watches[i]);
+        }
+        voters_fixture_destroy(fixture);
+    }
+}
+
+/* The request waits at a paused leader, which has a successor when it continues. */
+Test(leader, a_deposed_leader_serves_no_older_state)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        unsigned leader;
+        struct voters_fixture *fixture = three(seed, &leader);
+        struct env_sim_node *paused = fixture->ones[leader].node;
+        struct voters_watch watch;
+
+        voters_watch_open(&watch, fixture, leader);
+        run_for(fixture, ELECTION_NS);
+        uint64_t until_ns = env_sim_now_ns(fixture->world) + 8000000000u;
+        env_sim_node_pause(paused, until_ns);
+        for (unsigned i = 1; i < VOTERS; i++)
+            env_sim_cut(fixture->ones[(leader + i) % VOTERS].node, paused, true);
+        commit_commands(fixture);
+        cr_assert_lt(env_sim_now_ns(fixture->world), until_ns);
+        run_for(fixture, until_ns - ELECTION_NS - env_sim_now_ns(fixture->world));
+        voters_watch_ask(&watch, fixture->answered);
+        while (watch.is_asking)
+            voters_fixture_step(fixture);
+        cr_expect_eq(watch.served_count, 0, "seed %lu", seed);
+        voters_fixture_heal(fixture);
+        voters_watch_close(&watch);
+        voters_fixture_destroy(fixture);
+    }
+}
+
+/* After a restore of the whole cluster, a watcher has seen an index that no voter has. */
+Test(leader, only_a_confirmed_leader_takes_a_watcher_back)
+{
+    unsigned leader;
+    struct voters_fixture *fixture = three(1, &leader);
+
+    for (unsigned i = 0; i < VOTERS; i++) {
+        struct voters_watch watch;
+
+        voters_watch_open(&watch, fixture, i);
+        voters_watch_ask(&watch, fixture->last + 1000);
+        run_for(fixture, ELECTION_NS);
+        cr_expect_eq(watch.older_count, i == leader);
+        cr_expect_eq(watch.refused_count, i != leader);
+        voters_watch_close(&watch);
+    }
+    voters_fixture_destroy(fixture);
+}
+
+Test(leader, a_watcher_that_leaves_during_the_barrier_is_not_kept)
+{
+    unsigned leader;
+    struct voters_fixture *fixture = three(1, &leader);
+    struct metadata_node *node = fixture->ones[leader].voter;
+    uint32_t count = watch_count(node->watch);
+    struct voters_watch watch;
+
+    voters_watch_open(&watch, fixture, leader);
+    run_for(fixture, ELECTION_NS);
+    for (unsigned i = 1; i < VOTERS; i++)
+        env_sim_node_pause(fixture->ones[(leader + i) % VOTERS].node,
+            env_sim_now_ns(fixture->world) + ELECTION_NS / 5);
+    voters_watch_ask(&watch, fixture->last + 1000);
+    run_for(fixture, ELECTION_NS / 10);
+    cr_assert_eq(node->barriers.count, 1);
+    voters_watch_close(&watch);
+    cr_assert_eq(agreed_leader(fixture), leader);
+    cr_expect_eq(node->barriers.count, 0);
+    cr_expect_eq(watch_count(node->watch), count);
     voters_fixture_destroy(fixture);
 }

@@ -1,10 +1,10 @@
 /* Three voters: TIDE_SEEDS worlds (1,000 by default) over the parts below. Method: commands and
  * barriers by a client that asks whom it likes, and faults that the seed draws: power cuts at drawn
  * disk operations, kills, pauses, links cut in one or both directions, streams reset, clocks that
- * jump.
+ * jump. Meanwhile, watchers ask each voter for a state that has all answered commands.
  * Then all is healed but one voter, who stays dead, and the others must go on; then he comes back.
  */
-#include "meta/tests/voters_fixture.h"
+#include "meta/tests/voters_watch.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -114,7 +114,10 @@ static void faults_run(struct voters_fixture *fixture, uint64_t ns)
 {
     uint64_t end_ns = env_sim_now_ns(fixture->world) + ns;
     uint64_t fault_ns = 0, issue_ns = 0;
+    struct voters_watch watches[VOTERS];
 
+    for (unsigned i = 0; i < VOTERS; i++)
+        voters_watch_open(&watches[i], fixture, i);
     while (env_sim_now_ns(fixture->world) < end_ns) {
         uint64_t now_ns = env_sim_now_ns(fixture->world);
 
@@ -129,9 +132,15 @@ static void faults_run(struct voters_fixture *fixture, uint64_t ns)
         }
         if (now_ns >= issue_ns) {
             voters_fixture_issue(fixture, VOTERS_INFLIGHT_MAX);
+            voters_watch_ask(&watches[prng_below(&fixture->prng, VOTERS)], fixture->answered);
             issue_ns = now_ns + prng_between(&fixture->prng, 1, 40) * 1000000u;
         }
         voters_fixture_step(fixture);
+    }
+    for (unsigned i = 0; i < VOTERS; i++) {
+        cr_assert_eq(watches[i].older_count, 0, "seed %lu: a watch went back in time",
+            (unsigned long)fixture->seed);
+        voters_watch_close(&watches[i]);
     }
 }
 
