@@ -121,6 +121,8 @@ static void look_at_place(struct sim_operator *op, const struct meta_segment *se
     if (segment->id.epoch <= *placed) /* its owner may have named the set */
         return;
     *placed = segment->id.epoch;
+    if (op->is_listing) /* A snapshot does not show which nodes were full at the time. */
+        return;
     for (uint32_t i = 0; i < segment->replica_count; i++) {
         uint32_t node = node_of(op, segment->replicas[i]);
 
@@ -201,10 +203,9 @@ static void on_row(const struct meta_row *row, void *context)
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE)
         keep_storage(op, &row->node);
     if (row->table == META_TABLE_SEGMENT) {
-        if (!op->is_listing) {
-            look_at_place(op, &row->segment);
+        look_at_place(op, &row->segment);
+        if (!op->is_listing)
             look_at_owner(op, &row->segment);
-        }
         *segment_of(op, row->segment.id) = row->segment;
         count_segments(op, row->segment.id.shard);
     }
