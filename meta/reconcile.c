@@ -141,20 +141,16 @@ void reconcile_on_second(struct reconcile *reconcile)
         look_soon(reconcile);
 }
 
-static void tell_followers(struct reconcile *reconcile);
-
 static void barrier_on_done(struct raft_proposal *proposal)
 {
     struct reconcile *reconcile = CONTAINER_OF(proposal, struct reconcile, barrier);
 
     reconcile->is_barrier_out = false;
     if (reconcile->wants_barrier && proposal->status == STATUS_OK)
-        tell_followers(reconcile);
+        reconcile_tell_followers(reconcile);
 }
 
-/* Followers hear of a commit with the next entry or heartbeat, and nodes that watch there wait as
- * long. Where a shard waits for such a node, an empty entry follows at once. */
-static void tell_followers(struct reconcile *reconcile)
+void reconcile_tell_followers(struct reconcile *reconcile)
 {
     reconcile->wants_barrier = reconcile->is_barrier_out;
     if (reconcile->is_barrier_out || !reconcile->is_leading || reconcile->is_disk_full ||
@@ -180,7 +176,7 @@ void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row)
     } else if (row->table == META_TABLE_SHARD &&
                (!uuid_is_zero(row->shard.standby) ||
                    !uuid_equal(row->shard.owner.node, row->shard.desired))) {
-        tell_followers(reconcile);
+        reconcile_tell_followers(reconcile);
     }
 }
 

@@ -55,6 +55,9 @@ void reconcile_stop(struct reconcile *reconcile);
 uint64_t reconcile_term(const struct reconcile *reconcile);
 /* A row changed. */
 void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row);
+/* Followers learn of a commit with the next entry or heartbeat, and so do their watchers. This
+ * appends an empty entry, for a change that a compute node or a provisioner has to act on. */
+void reconcile_tell_followers(struct reconcile *reconcile);
 /* A second has passed: now and then shards are packed by their loads. */
 void reconcile_on_second(struct reconcile *reconcile);
 /* Returns what one compute node carries: node-tps, or less if nodes saturate earlier. */

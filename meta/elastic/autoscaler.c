@@ -142,6 +142,8 @@ static void command_on_done(struct propose_command *op)
         autoscaler->was_late = false;
     if (op->command.type == META_CLUSTER_SCALE)
         autoscaler->is_written_known = false;
+    if (op->status == STATUS_OK && command->change.to > command->change.from)
+        reconcile_tell_followers(autoscaler->reconcile);
 }
 
 static struct autoscaler_command *command_make(struct autoscaler *autoscaler)
