@@ -148,6 +148,29 @@ Test(share_model, half_as_much_again_is_admitted_within_two_percent)
     }
 }
 
+/* A client that pauses for a moment sends a burst afterwards, and the window would repeat that
+ * burst every second. Each request is 2 % of a node's share. */
+Test(share_model, bursts_of_large_requests_are_dissolved)
+{
+    uint64_t count = 0, judged_count = 0;
+
+    for (uint64_t seed = 0; seed < seeds(40); seed++) {
+        struct model *model = model_create(seed, QUOTA_INSTANCE_SEND, 500, 2);
+        uint32_t from_ms = model->now_ms + 2000, turn = 0, paused_until_ms = 0;
+
+        for (uint32_t ms = 0; ms < 21000; ms++, model_step(model)) {
+            if (ms >= paused_until_ms && draw(model, 1, 200) == 1)
+                paused_until_ms = ms + draw(model, 3, 25);
+            while (ms >= paused_until_ms && turn * 1000 <= ms * 150)
+                model_send(model, turn++ % 2, 5);
+        }
+        count += short_count(model, from_ms);
+        judged_count += model->now_ms - from_ms - 1000;
+        finish(model, seed);
+    }
+    cr_expect_leq(count * 600, judged_count, "%lu of %lu seconds are short", count, judged_count);
+}
+
 /* A consumer at each node takes up to 16 messages, and is back when it has worked on them. */
 Test(share_model, a_backlog_is_received_within_two_percent)
 {

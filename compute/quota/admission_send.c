@@ -171,6 +171,15 @@ static void on_waiting_timer(struct env_timer *timer)
     admission_release(CONTAINER_OF(timer, struct admission, waiting_timer));
 }
 
+/* Space becomes free when a slot of the window begins. A timer that drifted would skip some slots,
+ * and the sends of two slots would then be admitted together in every later second. */
+static void wake_at_next_slot(struct admission *admission)
+{
+    uint64_t at_ms = (admission_now_ms(admission) / WINDOW_SLOT_MS + 1) * WINDOW_SLOT_MS;
+
+    env_timer_start(admission->env, &admission->waiting_timer, at_ms * 1000000u, on_waiting_timer);
+}
+
 static void note_first(struct admission_quota *quota)
 {
     const struct admission_send *first = quota->waiting;
@@ -189,8 +198,7 @@ static void send_wait(
     send->is_borrower = blocker.is_loan;
     send->op->head.waiting = send;
     if (admission->waiting_count++ == 0)
-        env_timer_after_ms(
-            admission->env, &admission->waiting_timer, WINDOW_SLOT_MS, on_waiting_timer);
+        wake_at_next_slot(admission);
     if (send->is_borrower) {
         DL_APPEND(quota->borrowers, send);
         return;
@@ -313,8 +321,7 @@ void admission_release(struct admission *admission)
         }
     }
     if (admission->waiting_count > 0)
-        env_timer_after_ms(
-            admission->env, &admission->waiting_timer, WINDOW_SLOT_MS, on_waiting_timer);
+        wake_at_next_slot(admission);
     else
         env_timer_stop(admission->env, &admission->waiting_timer);
 }

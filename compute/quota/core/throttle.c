@@ -67,18 +67,18 @@ static uint32_t early_ms(const struct throttle *throttle, uint64_t now_ms)
 
 /* Sends that were admitted together make space together, and each late timer adds to them. Without
  * this a long overload would end in bursts, which some seconds miss. It only delays a send, and
- * keeps back a hundredth of the share at most. */
-static bool is_crowded(struct throttle *throttle, uint64_t now_ms)
+ * keeps back a hundredth of the share and one request at most. */
+static bool is_crowded(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
     return now_ms < throttle->over_until_ms && !quota_is_of_receives(throttle->key) &&
            window_newest(&throttle->used, now_ms) > share_now(throttle) / SLOT_PARTS &&
-           window_sum(&throttle->used, now_ms) * 100 >= share_now(throttle) * 99;
+           (window_sum(&throttle->used, now_ms) + units) * 100 >= share_now(throttle) * 99;
 }
 
 bool throttle_fits(struct throttle *throttle, uint32_t units, uint64_t now_ms)
 {
     return (has_space(throttle, units, now_ms) && early_ms(throttle, now_ms) == 0 &&
-               !is_crowded(throttle, now_ms)) ||
+               !is_crowded(throttle, units, now_ms)) ||
            throttle->may_exceed;
 }
 

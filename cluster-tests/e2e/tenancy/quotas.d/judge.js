@@ -41,7 +41,8 @@ function checkAtMost(name, seconds, key, quota, units) {
 // `key` is not below `quota` in `judged`, or in those of them in which `load` kept pace. A busy machine may have no such second, so the best
 // of those that were offered more than the quota has a rough bound too.
 function checkAtLeast(name, seconds, judged, load, key, quota) {
-  const throttled = key === 'sent' ? 'throttledSent' : 'throttledReceived', counts = judged.map(one => `${one[key]}+${one[throttled]}`);
+  const throttled = key === 'sent' ? 'throttledSent' : 'throttledReceived';
+  const counts = judged.map(one => `${one[key]}+${one[throttled]} ${Math.round(load.lateMs.get(one.second))}ms`);
   const isOver = one => (key === 'sent' ? one.sent + one.throttledSent >= 1.1 * quota : one.throttledReceived > 0 && one.sent >= 0.75 * quota);
   const over = seconds.filter(one => one.second >= judged[0]?.second - 1 && isOver(one));
   checkPaced(`${name}: some second has 75 % of it`, over.length >= 3, over.some(one => one[key] >= 0.75 * quota), counts);

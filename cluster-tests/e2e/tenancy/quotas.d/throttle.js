@@ -80,8 +80,8 @@ async function fourFifths(name, pace, hasConsumer) {
 async function caps() {
   const tenant = await Tenant.create('caps', '', '--max-send-tps 6000');
   await must('group create slow --instance caps --max-receive-tps 3000');
-  const consumer = await tenant.consume('slow', 120);
-  const load = await (await tenant.produce(steadily, 120, 75)).lasts(SECONDS);
+  const units = 6000 / MESSAGES, consumer = await tenant.consume('slow', units);
+  const load = await (await tenant.produce(steadily, units, 1.5 * MESSAGES)).lasts(SECONDS);
   await consumer.stop();
   const seconds = await tenant.usage(Date.now(), load, consumer);
   checkThrottled("a topic's cap", seconds, load, 6000);
