@@ -1,4 +1,7 @@
 /* See classic_groups.h. */
+#define uthash_malloc(size)    mem_alloc(groups->broker->env->mem, size)
+#define uthash_free(ptr, size) mem_free(groups->broker->env->mem, ptr)
+
 #include "compute/broker/clients/classic_groups.h"
 
 #include "base/assert.h"

@@ -1,5 +1,8 @@
 /* See remoting_trail.h. At a limit, a connection gets no further trails, so the origin of the other
  * offsets is unknown. */
+#define uthash_malloc(size)    mem_alloc(peer->remoting->env->mem, size)
+#define uthash_free(ptr, size) mem_free(peer->remoting->env->mem, ptr)
+
 #include "compute/gateway/remoting/remoting_trail.h"
 
 #include "base/checksum.h"

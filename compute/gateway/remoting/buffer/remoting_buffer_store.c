@@ -5,6 +5,9 @@
  *
  * A shard stores a batch whole or not at all, and recognises its retry. So a batch with an
  * uncertain outcome is retried unchanged. Queues and topics are freed only from timers. */
+#define uthash_malloc(size)    mem_alloc(topic->buffer->remoting->env->mem, size)
+#define uthash_free(ptr, size) mem_free(topic->buffer->remoting->env->mem, ptr)
+
 #include "base/list.h"
 #include "compute/broker/request_topic.h"
 #include "compute/gateway/remoting/buffer/remoting_buffer_private.h"

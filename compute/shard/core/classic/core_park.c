@@ -1,4 +1,7 @@
 /* See core_park.h. */
+#define uthash_malloc(size)    mem_alloc(core->mem, size)
+#define uthash_free(ptr, size) mem_free(core->mem, ptr)
+
 #include "compute/shard/core/classic/core_park.h"
 
 #include "base/hash.h"

@@ -1,4 +1,7 @@
 /* See core_use.h. Uses are in a hash table, and in a list by the time at which they end. */
+#define uthash_malloc(size)    mem_alloc(core->mem, size)
+#define uthash_free(ptr, size) mem_free(core->mem, ptr)
+
 #include "compute/shard/core/classic/core_use.h"
 
 #include "base/assert.h"
