@@ -14,7 +14,7 @@ tide_program(cluster_sim SOURCES main.c USES tide_sim)
 tide_test(campaign_tests SOURCES test_campaign.c USES tide_sim LABEL sim TIMEOUT 900)
 tide_test(share_model_tests SOURCES share_model.c test_share_model.c USES tide_compute tide_meta LABEL sim TIMEOUT 300)
 tide_test(quota_sim_tests SOURCES test_quota.c USES tide_sim LABEL sim TIMEOUT 300)
-tide_test(surge_sim_tests SOURCES test_surge.c USES tide_sim LABEL sim TIMEOUT 600)
+tide_test(surge_sim_tests SOURCES test_surge.c USES tide_sim LABEL sim COST 2)
 tide_test(tenants_sim_tests SOURCES test_tenants.c USES tide_sim LABEL sim TIMEOUT 300)
 
 # One cluster that grows to hundreds of nodes: see scale/README.md.
