@@ -210,7 +210,7 @@ struct scene {
     uint32_t rival_units, rival_node, rival_at_ms; /* 0 units: there is no rival */
     uint32_t units, node, at_ms;
     enum manner manner;
-    bool roams, is_command; /* each try goes to any node; comes from a new process */
+    bool roams, is_command; /* each try goes to the next node; comes from a new process */
     uint32_t begun_ms;
 };
 
@@ -272,8 +272,9 @@ static void subject_step(struct scene *scene)
         (scene->manner == OBEDIENT && model->now_ms < subject->retry_at_ms))
         return;
     model->client = SUBJECT;
+    /* Its loan is kept at one node. With random nodes, the time until it is there has no bound. */
     if (scene->roams)
-        scene->node = draw(model, 0, model->node_count - 1);
+        scene->node = (scene->node + 1) % model->node_count;
     if (quota_is_of_receives(model->key)) {
         (void)model_receive(model, scene->node, scene->units, &rest_ms);
     } else {

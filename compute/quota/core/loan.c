@@ -91,8 +91,8 @@ uint32_t loan_turn_ms(const struct loan *loan, const struct turns *turns, const 
     return narrow(u64_max(at_ms, promised_until_ms) - now_ms);
 }
 
-bool loan_ask(struct loan *loan, const struct turns *turns, const struct turn *own, bool is_alone,
-    uint64_t now_ms)
+bool loan_ask(
+    struct loan *loan, const struct turns *turns, struct turn *own, bool is_alone, uint64_t now_ms)
 {
     if (is_alone)
         loan->others_since_ms = 0;
@@ -108,6 +108,7 @@ bool loan_ask(struct loan *loan, const struct turns *turns, const struct turn *o
     }
     /* As long as the loan is kept for it: it must find the permit if it comes back in that time. */
     loan->asking_ms = now_ms + TURNS_GRACE_MS;
+    own->is_asking = true;
     return loan->has_permit || is_alone;
 }
 

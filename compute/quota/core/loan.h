@@ -44,8 +44,8 @@ uint32_t loan_turn_ms(const struct loan *loan, const struct turns *turns, const 
     uint32_t limit, uint64_t now_ms);
 /* The request is here. True: it may borrow now. If it is next but the permit is missing, the next
  * claims ask for it. `is_alone`: there is no leader to ask. */
-bool loan_ask(struct loan *loan, const struct turns *turns, const struct turn *own, bool is_alone,
-    uint64_t now_ms);
+bool loan_ask(
+    struct loan *loan, const struct turns *turns, struct turn *own, bool is_alone, uint64_t now_ms);
 /* The next loan was promised to an older request of this node, for a time that is still to come. */
 bool loan_is_promised(
     const struct loan *loan, const struct turns *turns, const struct turn *own, uint64_t now_ms);

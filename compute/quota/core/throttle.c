@@ -239,8 +239,10 @@ enum throttle_verdict throttle_judge_send(struct throttle *throttle,
             return has_time ? THROTTLE_WAIT : THROTTLE_REFUSE;
         if (!send->has_turn)
             return THROTTLE_REFUSE;
+        /* The first send does not count, or one large send would keep all others out. */
+        bool is_line_short = ahead <= throttle->limit / 2 + throttle->first;
         if (!may_need_loan(throttle, send->units, now_ms))
-            return has_time && ahead <= throttle->limit / 2 ? THROTTLE_WAIT : THROTTLE_REFUSE;
+            return has_time && is_line_short ? THROTTLE_WAIT : THROTTLE_REFUSE;
     }
     if (may_borrow(throttle, send, now_ms))
         return THROTTLE_BORROW;
@@ -295,6 +297,8 @@ struct quota_refusal throttle_refuse(
 enum throttle_verdict throttle_judge_receive(
     struct throttle *throttle, const struct throttle_request *message, uint64_t now_ms)
 {
+    if (throttle->turns.count > 0)
+        turns_resume(&throttle->turns, message->key, now_ms);
     if (!is_oversize(throttle, message->units)) {
         if (throttle_fits(throttle, message->units, now_ms))
             return THROTTLE_ADMIT;

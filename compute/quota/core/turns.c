@@ -174,6 +174,17 @@ bool turns_redeem(struct turns *turns, struct turn_key key, uint64_t now_ms)
     return true;
 }
 
+void turns_resume(struct turns *turns, struct turn_key key, uint64_t now_ms)
+{
+    struct turn *turn = turns_find(turns, key, now_ms);
+
+    if (turn == NULL)
+        return;
+    if (turn->is_asking && is_overdue(turn, now_ms))
+        put_last(turns, turn, now_ms);
+    turn->is_asking = false;
+}
+
 void turns_leave(struct turns *turns, struct turn_key key, uint64_t now_ms)
 {
     struct turn *turn = turns_find(turns, key, now_ms);

@@ -24,6 +24,7 @@ struct holding {
     struct holder *holder;
     struct account *account;
     struct quota_claim claim; /* the last one; `share` is the larger of it and what was granted */
+    uint64_t owed_since_ms;   /* since then its first request has waited with a turn */
     bool may_exceed;          /* it was told so, and has not reported since */
     bool may_borrow;          /* it has the permit for a loan, or may have heard of it */
     bool is_claimed;          /* in the report at hand */
@@ -183,6 +184,8 @@ struct others {
     uint64_t used; /* all that a node holds, if its report is old */
     uint64_t due;  /* used, or theirs by fairness and about to be used */
     uint64_t owed; /* beyond `held`, for requests that have their turn */
+    /* The part of `owed` for requests that have waited longer than this node's. */
+    uint64_t owed_earlier;
     bool are_short, may_exceed;
 };
 
@@ -201,7 +204,9 @@ static struct others others_of(const struct holding *own, const struct demand *a
         others.held += held(claim);
         others.used += is_silent ? held(claim) : claim->used;
         others.due += u64_max(claim->used, u64_min(fair_share(claim, all), claim->usable));
-        others.owed += rest_of((uint64_t)claim->used + claim->owed, held(claim));
+        uint64_t owed = rest_of((uint64_t)claim->used + claim->owed, held(claim));
+        others.owed += owed;
+        others.owed_earlier += holding->owed_since_ms < own->owed_since_ms ? owed : 0;
         others.may_exceed |= holding->may_exceed;
         others.are_short |= claim->wanted > claim->share;
     }
@@ -299,8 +304,12 @@ static bool grant(UNUSED const struct shares *shares, struct holding *own, uint6
     if (is_short && share < claim->usable &&
         share > claim->used) /* halves of a request admit none */
         share -= (share - claim->used) % request;
-    if (claim->owed > 0 && (uint64_t)claim->used + claim->owed <= rest_of(all.limit, others.held))
-        share = u64_max(share, claim->used + claim->owed);
+    /* Without an order, small turns would take each unit before a larger turn has enough. */
+    uint64_t needed = (uint64_t)claim->used + claim->owed;
+    if (claim->owed > 0 && needed <= rest_of(all.limit, others.held + others.owed_earlier)) {
+        share = u64_max(share, needed);
+        own->owed_since_ms = now_ms;
+    }
     if (BUG(shares, share_granted_twice))
         share = due;
     /* What waits for the last hundredth of the limit would wait for ever: demand always moves. */
@@ -329,6 +338,8 @@ static void take_claims(struct shares *shares, struct holder *holder,
     for (uint32_t i = 0; i < report->claim_count; i++) {
         holding = holding_of(shares, holder, report->claims[i].key);
         uint32_t before = holding->claim.share;
+        if (holding->claim.owed == 0)
+            holding->owed_since_ms = now_ms;
         holding->claim = report->claims[i];
         holding->is_claimed = true;
         /* A report that is repeated does not know what was granted for it. */

@@ -21,7 +21,7 @@ static struct quota_loan_claim claim(uint64_t now_ms)
 }
 
 /* A request that has waited since then, behind all that are in `turns`. */
-static const struct turn *since(uint64_t since_ms)
+static struct turn *since(uint64_t since_ms)
 {
     static struct turn turn = { .rank = UINT64_MAX };
 

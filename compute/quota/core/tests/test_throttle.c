@@ -136,3 +136,36 @@ Test(throttle, slowed_receives_are_paced_and_lose_no_time)
     throttle_take(&throttle, 500, T0 + 2500);
     cr_assert(throttle_fits(&throttle, 100, T0 + 2500), "nobody asked for half a second");
 }
+
+Test(throttle, a_send_with_its_turn_waits_behind_one_large_send_but_not_behind_a_long_line)
+{
+    const struct throttle_request send = { .units = 1, .has_turn = true };
+
+    begin(QUOTA_INSTANCE_SEND, 100);
+    grant(100, true, T0);
+    cr_assert(admit(100, T0));
+    throttle.waiting = throttle.first = 60;
+    cr_assert_eq(throttle_judge_send(&throttle, &send, false, T0 + 1000, T0), THROTTLE_WAIT);
+    throttle.first = 1;
+    cr_assert_eq(throttle_judge_send(&throttle, &send, false, T0 + 1000, T0), THROTTLE_REFUSE);
+}
+
+Test(throttle, a_receive_that_does_not_stay_for_its_permit_moves_behind_the_others)
+{
+    const struct throttle_request brief = { .units = 200, .key = turns_key(1, 1, 200) };
+    const struct throttle_request patient = { .units = 200, .key = turns_key(2, 2, 200) };
+    struct quota_grant told = { .loan.wait_ms = 100 };
+    uint64_t back_ms = T0 + 100 + TURNS_GRACE_MS;
+
+    begin(QUOTA_INSTANCE_RECEIVE, 100);
+    throttle.has_loans = true;
+    throttle_grant(&throttle, &told, T0, T0);
+    cr_assert_eq(throttle_judge_receive(&throttle, &brief, T0), THROTTLE_WAIT_FOR_LOAN);
+    cr_assert_eq(throttle_judge_receive(&throttle, &patient, T0 + 1), THROTTLE_WAIT_FOR_LOAN);
+    cr_assert_eq(throttle_judge_receive(&throttle, &brief, T0 + 100), THROTTLE_WAIT_FOR_LOAN);
+    cr_assert(throttle_needs_permit(&throttle, T0 + 100));
+    cr_assert_eq(throttle_judge_receive(&throttle, &brief, back_ms), THROTTLE_WAIT_FOR_LOAN);
+    told.loan = (struct quota_loan_grant){ .may_borrow = true };
+    throttle_grant(&throttle, &told, back_ms, back_ms);
+    cr_assert_eq(throttle_judge_receive(&throttle, &patient, back_ms), THROTTLE_BORROW);
+}

@@ -14,7 +14,7 @@ static struct mem mem;
 static struct shares *shares;
 static struct quota_claim claims[NODES];
 static uint64_t serials[NODES], now_ms = 5000;
-static unsigned paused = NODES; /* its clients have gone elsewhere */
+static unsigned paused = NODES;  /* its clients have gone elsewhere */
 static unsigned earlier = NODES; /* what it wants was offered most of a second ago */
 static bool is_lost, has_died, has_excess;
 
@@ -170,6 +170,22 @@ Test(shares, a_crash_frees_a_share_at_once_and_silence_after_a_second, .init = b
     }
     shares_expire(shares, now_ms += 60000, is_dead, NULL);
     cr_assert_not(shares_knows(shares, (struct owner_id){ .incarnation = 1 }));
+}
+
+Test(shares, freed_units_are_saved_for_the_turn_that_has_waited_longest, .init = begin, .fini = end)
+{
+    claims[0].used = ask(0, 3000).share;
+    claims[1].owed = claims[1].largest = 400;
+    cr_assert_eq(ask(1, 400).share, 0);
+    now_ms++;
+    claims[2].owed = claims[2].largest = 100;
+    cr_assert_eq(ask(2, 100).share, 0);
+    claims[0].used = claims[0].share = LIMIT - 300;
+    (void)ask(0, 3000);
+    cr_assert_eq(ask(2, 100).share, 0, "a younger turn took a part of them");
+    claims[0].used = claims[0].share = LIMIT - 400;
+    (void)ask(0, 3000);
+    cr_assert_eq(ask(1, 400).share, 400);
 }
 
 Test(shares, never_more_than_the_limit_whatever_is_lost, .init = begin, .fini = end)
