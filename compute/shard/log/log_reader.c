@@ -9,6 +9,7 @@
 #define SHORT_DEADLINE_MS 1000u /* for a hint, and for the later blocks of a list */
 #define RETRY_MS          50u
 #define ABSENT_ROUNDS     10u
+#define BUSY_ROUNDS       20u /* a second in which a busy replica is preferred to a silent one */
 #define CONFIRM_LOOKS     32u /* over a second; then a reader with `attempt_max` gives up */
 
 enum reader_state { IDLE, CALLING, WAITING, UNPACKING, SETTLING };
@@ -194,6 +195,7 @@ static void failed(struct log_reader *reader, enum status status)
         settle(reader, STATUS_OK);
         return;
     }
+    reader->has_met_overload |= status == STATUS_OVERLOAD;
     reader->is_patient |= round >= ABSENT_ROUNDS;
     if (status == STATUS_CORRUPT || is_absent(reader, status))
         reader->corrupt |= 1u << reader->replica;
@@ -321,17 +323,30 @@ static void on_call(struct rpc_call *call)
     env_work(reader->env, &reader->work, block_pack_unpack_run, &reader->unpack, on_unpacked);
 }
 
-/* A replica that is up, if there is one. */
-static void choose_replica(struct log_reader *reader)
+static bool choose_if_up(struct log_reader *reader, bool skips_silent)
 {
     for (uint8_t i = 0; i < reader->segment.replica_count; i++) {
         uint8_t replica = (uint8_t)((reader->replica + i) % reader->segment.replica_count);
+        struct uuid node = reader->segment.replicas[replica];
 
-        if (rpc_peers_is_up(reader->link->peers, reader->segment.replicas[replica])) {
+        if (rpc_peers_is_up(reader->link->peers, node) &&
+            !(skips_silent && storage_link_is_silent(reader->link, node))) {
             reader->replica = replica;
-            return;
+            return true;
         }
     }
+    return false;
+}
+
+/* A replica that is up, if there is one. A failover's replays can overload the surviving replicas.
+ * Those recover in milliseconds, but a read at a lost one would wait for its deadline. */
+static void choose_replica(struct log_reader *reader)
+{
+    bool skips_silent = reader->has_met_overload &&
+                        reader->attempt_count < BUSY_ROUNDS * reader->segment.replica_count;
+
+    if (!skips_silent || !choose_if_up(reader, true))
+        (void)choose_if_up(reader, false);
 }
 
 static bool has_read_many(const struct storage_link *link)
@@ -413,7 +428,7 @@ static void read_begin(struct log_reader *reader)
     reader->is_cancelled = false;
     reader->attempt_count = 0;
     reader->corrupt = 0;
-    reader->is_lost = false;
+    reader->is_lost = reader->has_met_overload = false;
     reader->stored_bytes = reader->raw_bytes = 0;
     if (!choose_segment(reader))
         settle(reader, STATUS_NOT_FOUND);

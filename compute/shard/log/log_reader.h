@@ -54,6 +54,7 @@ struct log_reader {
     struct sm sm;
     bool is_cancelled;
     bool is_patient; /* it has waited for a block that a replica of this segment does not have */
+    bool has_met_overload; /* in this read */
     uint32_t attempt_count;
     uint32_t corrupt; /* replicas whose copy is bad, as bits */
     uint8_t replica;

@@ -345,6 +345,11 @@ void storage_link_note_silent(struct storage_link *link, struct uuid node)
     node_get(link, node)->silent_until_ns = env_now_ns(link->env) + SILENT_NS;
 }
 
+bool storage_link_is_silent(struct storage_link *link, struct uuid node)
+{
+    return node_get(link, node)->silent_until_ns > env_now_ns(link->env);
+}
+
 uint8_t storage_link_first_replica(
     struct storage_link *link, const struct meta_segment *segment, uint8_t preferred)
 {

@@ -87,6 +87,7 @@ bool storage_link_may_tidy(struct storage_link *link);
 /* A node whose disk hangs keeps its connection, and each read that begins there waits for its
  * deadline. So for a while readers begin with another replica. */
 void storage_link_note_silent(struct storage_link *link, struct uuid node);
+bool storage_link_is_silent(struct storage_link *link, struct uuid node);
 /* Returns `preferred` if no replica is silent. Otherwise it returns the next one after the silent
  * replica, so that a reader that tries them in turn comes to the silent one last. If all are
  * silent, it returns the one that was noted longest ago. */

@@ -503,7 +503,12 @@ static enum status do_read(struct storage_pending *pending)
     size_t used = 0;
 
     fake->read_count++;
+    fake->node_read_counts[pending->replica]++;
     cr_assert_eq(storage_read_decode(&in, &request), STATUS_OK);
+    if (fake->overload_count > 0) {
+        fake->overload_count--;
+        return STATUS_OVERLOAD;
+    }
     TRY(download(pending, request.segment));
     struct fake_replica *replica = replica_get(fake, request.segment, pending->replica, false);
     if (replica == NULL)

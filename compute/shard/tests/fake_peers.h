@@ -74,6 +74,8 @@ struct fake {
     enum status next_append; /* not OK: what the next APPEND's parts say, once */
     uint32_t append_rpc_count, append_count, announce_count, read_count, roll_count, trim_count;
     uint64_t read_bytes;
+    uint32_t overload_count;                 /* so many of the next reads end OVERLOAD */
+    uint32_t node_read_counts[REPLICAS_MAX]; /* of STORAGE_READ */
     /* Blocks below `cold_end` are in a bucket. A read of them is UNAVAILABLE after `cold_wait_ms`,
      * until `cold_latency_ms` have passed since the first read of their segment. */
     uint64_t cold_end, cold_latency_ms;

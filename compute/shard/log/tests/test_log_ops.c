@@ -122,6 +122,32 @@ Test(log_reader, reads_repeats_gives_up)
 }
 
 /* Goal: a block that a later version wrote is no damage, although only one replica can say so. */
+Test(log_reader, a_busy_replica_is_preferred_to_a_silent_one_for_a_while)
+{
+    struct fixture fixture;
+    struct log_reader reader;
+
+    log_fixture_open(&fixture, 5);
+    log_fixture_fill(&fixture);
+    struct meta_segment *row = &fixture.fake->segments[0].row;
+    fixture.fake->replica_count = row->replica_count = 2;
+    row->replicas[1] = fake_node(1);
+    segment_map_deinit(&fixture.segments);
+    segment_map_init(&fixture.segments, fixture.env->mem);
+    cr_assert_eq(segment_map_put(&fixture.segments, row), STATUS_OK);
+    storage_link_note_silent(fixture.link, fake_node(1));
+    reader_make(&fixture, &reader, 0);
+    for (unsigned is_lasting = 0; is_lasting < 2; is_lasting++) {
+        fixture.fake->overload_count = is_lasting ? 100 : 10;
+        log_reader_read(&reader);
+        cr_assert(log_fixture_wait(&fixture));
+        cr_expect_eq(reader.status, STATUS_OK);
+        cr_expect_eq(fixture.fake->node_read_counts[1] > 0, is_lasting);
+    }
+    log_reader_deinit(&reader);
+    log_fixture_close(&fixture);
+}
+
 Test(log_reader, a_block_of_a_later_version)
 {
     struct fixture fixture;
