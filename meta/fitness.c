@@ -5,12 +5,27 @@
 
 /* ---- compute nodes --------------------------------------------------------------------------- */
 
+static bool is_heard(const struct lease_node *node, uint64_t now_ns)
+{
+    return !node->is_reported && node->state != META_NODE_LOST && node->heard_ns != 0 &&
+           now_ns - node->heard_ns < FITNESS_HEARD_NS;
+}
+
+static uint32_t count_silent_storage(const struct lease *lease, uint64_t now_ns)
+{
+    uint32_t count = 0;
+
+    for (const struct lease_node *node = lease->nodes; node < lease->nodes + lease->count; node++)
+        count += node->role == META_ROLE_STORAGE && node->state != META_NODE_REMOVED &&
+                 !is_heard(node, now_ns);
+    return count;
+}
+
 /* The report of a silent node is stale: it must not outrank a node that lives. */
 static bool is_ranked(const struct lease_node *node, uint64_t now_ns)
 {
-    return node->role == META_ROLE_COMPUTE && node->links.is_known && !node->is_reported &&
-           (node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING) &&
-           node->heard_ns != 0 && now_ns - node->heard_ns < FITNESS_HEARD_NS;
+    return node->role == META_ROLE_COMPUTE && node->links.is_known && is_heard(node, now_ns) &&
+           (node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING);
 }
 
 static bool can_own(const struct lease_node *node)
@@ -64,18 +79,22 @@ static bool is_cut_from_any(
 }
 
 static enum lease_fitness judge(
-    struct lease_node *node, bool is_cut, bool reaches_less, uint64_t now_ns)
+    struct lease_node *node, bool is_cut, bool reaches_less, uint32_t silent_count, uint64_t now_ns)
 {
+    const enum lease_fitness without_fault = now_ns < node->avoided_ns ? LEASE_AVOIDED : LEASE_FIT;
+
     if (!is_cut || node->cut_ns == 0)
         node->cut_ns = is_cut ? now_ns : 0;
     if (!is_cut && !reaches_less) {
         node->worse_ns = 0;
-        return now_ns < node->avoided_ns ? LEASE_AVOIDED : LEASE_FIT;
+        return without_fault;
     }
     if (node->worse_ns == 0)
         node->worse_ns = now_ns;
+    /* Otherwise the nodes that notice a lost zone last would get all of its shards. */
+    bool is_explained = !is_cut && node->links.storage_cut_count <= silent_count;
     if (now_ns - node->worse_ns < FITNESS_LASTING_NS)
-        return LEASE_AVOIDED;
+        return is_explained ? without_fault : LEASE_AVOIDED;
     node->avoided_ns = now_ns + FITNESS_AVOIDED_NS;
     if (is_cut && now_ns - node->cut_ns >= FITNESS_LASTING_NS)
         return LEASE_EXCLUDED;
@@ -89,6 +108,7 @@ void fitness_rank(struct lease *lease, uint64_t now_ns,
 {
     struct lease_node *sorted[LEASE_NODES_MAX], *owners[LEASE_NODES_MAX];
     uint32_t count = sort_nodes(lease, now_ns, sorted), owner_count = 0;
+    uint32_t silent_count = count_silent_storage(lease, now_ns);
     bool has_cuts = false;
 
     /* Comparing all pairs is needed only if some node reports a cut. */
@@ -103,7 +123,7 @@ void fitness_rank(struct lease *lease, uint64_t now_ns,
 
         if (!is_cut && can_own(node))
             owners[owner_count++] = node;
-        node->fitness = judge(node, is_cut, reaches_less, now_ns);
+        node->fitness = judge(node, is_cut, reaches_less, silent_count, now_ns);
         if (node->fitness != before)
             on_change(node, before, context);
     }

@@ -15,7 +15,8 @@
 /* Sets `fitness` of each compute node, by the links that they report.
  *
  * - A node that reaches fewer storage nodes than the best one is AVOIDED. It is UNFIT if that lasts
- *   and one of its shards stalls.
+ *   and one of its shards stalls. If the leader misses as many storage nodes itself, the node is
+ *   AVOIDED only when that lasts.
  * - Any node must be able to forward to any owner. Of two nodes that are cut from each other, the
  *   worse one is AVOIDED, and EXCLUDED if that lasts. Between equals the lower id stays.
  *

@@ -107,6 +107,23 @@ Test(fitness, a_stalled_owner_that_reaches_less_loses_its_shards_until_after_the
     scene_close(&scene);
 }
 
+Test(fitness, a_node_that_notices_dead_storage_nodes_first_still_gets_shards)
+{
+    struct scene scene;
+
+    scene_open(&scene);
+    scene.is_silent[COMPUTES + 1] = true;
+    run_ms(&scene, 2000);
+    cut_storage(&scene, 1, 1, true);
+    cut_storage(&scene, 2, 2, true);
+    run_ms(&scene, 2900);
+    cr_expect_eq(fitness_of(&scene, 1), LEASE_FIT);
+    cr_expect_eq(fitness_of(&scene, 2), LEASE_AVOIDED, "it misses a node that lives");
+    run_ms(&scene, 300);
+    cr_expect_eq(fitness_of(&scene, 1), LEASE_UNFIT, "another node still reaches all");
+    scene_close(&scene);
+}
+
 Test(fitness, a_cut_that_stalls_nothing_moves_nothing)
 {
     struct scene scene;
