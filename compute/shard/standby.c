@@ -232,6 +232,7 @@ struct standby *standby_create(const struct standby_options *options)
         .segments = &standby->segments,
         .core = &standby->core,
         .inline_bytes = limits.compress_inline_bytes,
+        .is_prefix = !BUG(env, standby_ignores_trim),
         .is_quiet = true,
         .done = standby_on_replayed };
     command_submit(standby, META_SHARD_FOLLOW, standby_on_asked);

@@ -175,7 +175,8 @@ static void begin_whole(struct log_replay *op, bool from_checkpoint)
 static void looked(struct log_replay *op, const struct block_header *header)
 {
     uint64_t first = first_position(op);
-    bool is_last = op->look == op->end - 1;
+    /* Only the log's last block is sure to name a checkpoint that covers all that was trimmed. */
+    bool is_last = op->look == op->end - 1 && !op->is_prefix;
 
     op->is_looking = false;
     op->checkpoint = header->checkpoint;

@@ -37,6 +37,7 @@ struct log_replay {
     struct shard_core *core;             /* in: its state is replaced, its cache filled */
     uint32_t inline_bytes;               /* in */
     uint64_t end;                        /* in: log position behind the last block */
+    bool is_prefix;                      /* in: the log may have further blocks behind `end` */
     bool is_quiet;                       /* in: what it cannot read was told before */
     void (*done)(struct log_replay *op); /* in: never inside submit */
     struct log_prefix prefix;            /* in, and out beside OK: what `core` has */

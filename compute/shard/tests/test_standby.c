@@ -130,6 +130,28 @@ Test(standby, it_writes_nothing_and_stays_below_the_commit_position)
     cr_assert_leq(take_over(), durable);
 }
 
+/* Only the last block names the checkpoint that allowed the trim, and a standby stops before it. */
+Test(standby, a_quiet_shard_keeps_its_state_after_a_trim)
+{
+    for (unsigned trim_count = 1; trim_count <= 2; trim_count++) {
+        scene_open(&scene, 820, 3);
+        scene.retention_ms = 16000;
+        start_node(&scene);
+        until_serving(&scene);
+        for (unsigned i = 0; i < trim_count; i++) {
+            send_many(&scene, 10);
+            uint64_t sent_end = scene.shard->log.durable;
+            for (unsigned k = 0; k < 300 && scene.fake->shard.trim < sent_end; k++)
+                run_ms(&scene, 100);
+            cr_assert_geq(scene.fake->shard.trim, sent_end);
+        }
+        follow();
+        until_read();
+        release();
+        cr_assert_gt(take_over(), 0, "after %u trims", trim_count);
+    }
+}
+
 /* Each is changed in the shard before its replay begins. */
 Test(standby, a_prefix_of_another_log_is_dropped)
 {
