@@ -15,9 +15,12 @@ static uint32_t count_silent_storage(const struct lease *lease, uint64_t now_ns)
 {
     uint32_t count = 0;
 
-    for (const struct lease_node *node = lease->nodes; node < lease->nodes + lease->count; node++)
+    for (uint32_t i = 0; i < lease->count; i++) {
+        const struct lease_node *node = &lease->nodes[i];
+
         count += node->role == META_ROLE_STORAGE && node->state != META_NODE_REMOVED &&
                  !is_heard(node, now_ns);
+    }
     return count;
 }
 
