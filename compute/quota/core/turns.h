@@ -33,7 +33,7 @@ struct turn {
     uint64_t due_ms;     /* when it is expected back */
     uint32_t loan_units; /* the size of the loan that it needs; 0: none */
     bool is_counted;     /* as throttled */
-    bool is_asking;      /* it was next for a loan at its last try, and lacked only the permit */
+    bool is_asking;      /* at its last retry, the request waited only for the loan permit */
 
     /* private */
     bool is_known;    /* the client has come again under the same id */
@@ -63,8 +63,9 @@ bool turns_is_expected(const struct turns *turns, const struct turn *turn, uint6
 /* A request arrives. True, once for each promise: its turn has come. A known client that is too
  * late for its loan moves behind the others, but only once, so that it cannot starve. */
 bool turns_redeem(struct turns *turns, struct turn_key key, uint64_t now_ms);
-/* A receive tries a message. It moves behind the others if it left while its permit was on the way.
- * Otherwise receives that never stay for the permit could keep every loan from younger ones. */
+/* Call this when a receive retries a message. The receive moves to the end of the line if it gave
+ * up before its loan permit arrived. Otherwise a receive that always times out first would starve
+ * the receives behind it. */
 void turns_resume(struct turns *turns, struct turn_key key, uint64_t now_ms);
 /* It was admitted. */
 void turns_leave(struct turns *turns, struct turn_key key, uint64_t now_ms);
