@@ -14,7 +14,7 @@ tide_test(base_tests
         config/tests/test_config.c tests/test_crc32c.c config/tests/test_flags.c tests/test_heap.c tests/test_log.c tests/test_mem.c
         tests/test_metrics.c tests/test_prng.c tests/test_read_order.c tests/test_reader.c
         tests/test_sql.c tests/test_status.c tests/test_text.c tests/test_timers.c
-        tests/test_window.c
+        tests/test_runner.c tests/test_window.c
     USES tide_base)
 tide_bench(bench_checksum SOURCES bench/bench_checksum.c USES tide_env_uv)
 tide_fuzz(fuzz_text SOURCES fuzz/fuzz_text.c CORPUS fuzz/corpus_text USES tide_base)

@@ -100,6 +100,9 @@ add_library(tide_test_start OBJECT base/tests/quick_start.c base/tests/event_spy
 target_link_libraries(tide_test_start PRIVATE tide_flags)
 target_link_options(tide_test_start INTERFACE -Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file
     -Wl,--wrap=log_event)
+# Criterion's runner picks a random address above 2^45 for an arena, and each test's process maps the
+# arena there with MAP_FIXED. That can replace pages of a position-independent program, or its heap.
+target_link_options(tide_test_start INTERFACE -no-pie)
 
 # tide_test(name SOURCES tests/test_a.c ... [USES lib ...] [LABEL unit]): one Criterion binary.
 # COST: of the long ones the highest starts first, so that no core waits for it at the end.
