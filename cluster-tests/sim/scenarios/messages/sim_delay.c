@@ -124,7 +124,8 @@ static void recall_on_message(struct grpc_client_call *call, struct bytes bytes,
     const V2(RecallMessageResponse) *answer =
         (const V2(RecallMessageResponse) *)(const void *)decoded;
     process->code = answer->status == NULL ? 0 : (int)answer->status->code;
-    if (answer->status != NULL && strstr(answer->status->message, "recall handle is none") != NULL)
+    /* Only the text distinguishes this refusal from other internal errors. */
+    if (answer->status != NULL && strstr(answer->status->message, "handle is not valid") != NULL)
         process->clients->delay.has_stale_handle = true;
 }
 
