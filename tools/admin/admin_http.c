@@ -12,7 +12,10 @@
 
 #define LIBCURL_NAME      "libcurl.so.4" /* tools/deploy/containers names it too */
 #define HEADERS_BYTES_MAX KIB(64)
-#define LOOP_TURN_NS      1000000u
+/* Newer versions of libcurl have limits of their own, such as 5,000 headers. Older curl.h files
+ * lack the name CURLE_TOO_LARGE, but the library that is loaded can still return it. */
+#define CODE_TOO_LARGE 100
+#define LOOP_TURN_NS   1000000u
 
 static struct {
     bool is_loaded;
@@ -184,7 +187,7 @@ enum status admin_http_call(
     curl.cleanup(transfer.handle);
     if (transfer.ca_descriptor >= 0)
         (void)close(transfer.ca_descriptor);
-    if (transfer.is_too_large) {
+    if (transfer.is_too_large || (int)code == CODE_TOO_LARGE) {
         (void)text_format(error, ADMIN_HTTP_ERROR_BYTES, "the response is too large");
         return STATUS_TOO_LARGE;
     }

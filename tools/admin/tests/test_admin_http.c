@@ -148,12 +148,19 @@ Test(admin_http, a_truncated_body_is_a_failure)
 
 Test(admin_http, limits_headers)
 {
-    static char response[KIB(80)] = "HTTP/1.1 200 OK\r\n";
-    struct exchange exchange = { .response = response };
+    /* Many short lines reach a newer libcurl's limit first. Long ones reach ours. */
+    static const size_t lengths[] = { 6, 200 };
+    static char response[KIB(80)];
 
-    for (size_t at = strlen(response); at + 7 < sizeof(response); at += 6)
-        (void)text_format(response + at, 7, "a: b\r\n");
-    cr_expect_eq(call(&exchange, "http", get), STATUS_TOO_LARGE, "%s", exchange.error);
+    for (size_t i = 0; i < ARRAY_COUNT(lengths); i++) {
+        struct exchange exchange = { .response = response };
+        size_t length = lengths[i];
+
+        cr_assert(text_format(response, sizeof(response), "HTTP/1.1 200 OK\r\n"));
+        for (size_t at = strlen(response); at + length < sizeof(response); at += length)
+            cr_assert(text_format(response + at, length + 1, "a: %0*d\r\n", (int)length - 5, 0));
+        cr_expect_eq(call(&exchange, "http", get), STATUS_TOO_LARGE, "%s", exchange.error);
+    }
 }
 
 Test(admin_http, ignores_proxies)
