@@ -12,7 +12,7 @@
 
 #define LIBCURL_NAME      "libcurl.so.4" /* tools/deploy/containers names it too */
 #define HEADERS_BYTES_MAX KIB(64)
-/* Newer versions of libcurl have limits of their own, such as 5,000 headers. Older curl.h files
+/* Newer versions of libcurl have limits of their own, such as 5,000 headers. Older header files
  * lack the name CURLE_TOO_LARGE, but the library that is loaded can still return it. */
 #define CODE_TOO_LARGE 100
 #define LOOP_TURN_NS   1000000u
