@@ -273,6 +273,8 @@ static void serve_list(struct exchange *exchange, const char *query)
         "</NextContinuationToken></ListBucketResult>",
         is_truncated ? "true" : "false", (unsigned)prng_next(&bucket->prng), after);
     writer_bytes(&out, bytes_from_text(text));
+    ASSERT(out.base != NULL);
+    ASSERT(!out.failed);
     respond(exchange, 200, writer_slice(&out));
     mem_free(&bucket->mem, out.base);
 }
