@@ -70,6 +70,31 @@ static void keep_shard(struct sim_operator *op, const struct meta_shard *shard)
     op->shard_count = i == op->shard_count ? i + 1 : op->shard_count;
 }
 
+static bool is_first_of_epoch(const struct sim_operator *op, struct segment_id id)
+{
+    for (uint32_t i = 0; i < op->segment_count; i++) {
+        const struct segment_id other = op->segments[i].id;
+
+        if (other.shard.value == id.shard.value && other.epoch == id.epoch && other.seq < id.seq)
+            return false;
+    }
+    return true;
+}
+
+/* Each new owner has to begin a segment, and time without an owner delays retention. So only the
+ * number of the other segments has a bound while faults go on. */
+static void count_kept_rolls(struct sim_operator *op, struct shard_id shard)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < op->segment_count; i++) {
+        const struct segment_id id = op->segments[i].id;
+
+        count += id.shard.value == shard.value && !is_first_of_epoch(op, id);
+    }
+    op->kept_rolls_most = u32_max(op->kept_rolls_most, count);
+}
+
 static void count_segments(struct sim_operator *op, struct shard_id shard)
 {
     uint32_t count = 0;
@@ -79,7 +104,8 @@ static void count_segments(struct sim_operator *op, struct shard_id shard)
         count += op->segments[i].id.shard.value == shard.value;
     for (uint32_t i = 0; i < op->shard_count; i++)
         epochs = op->shards[i].id.value == shard.value ? op->shards[i].epoch : epochs;
-    op->segments_most = u32_max(op->segments_most, count);
+    if (op->world->options.retention_s > 0)
+        count_kept_rolls(op, shard);
     op->rolls_most = u32_max(op->rolls_most, count - (uint32_t)u64_min(count, epochs));
 }
 

@@ -38,8 +38,8 @@ struct sim_operator {
     uint64_t judged; /* id of the first instance: shards and names are kept of it alone */
     struct meta_segment *segments; /* those that were not trimmed */
     uint32_t segment_count;
-    uint32_t segments_most; /* of one shard, ever */
-    uint32_t rolls_most;    /* of these, without the first of each epoch */
+    uint32_t rolls_most;      /* most segments of a shard, less one for every epoch so far */
+    uint32_t kept_rolls_most; /* with a retention: less one for every epoch that has a segment */
     struct meta_shard shards[SIM_SHARDS_MAX];
     uint32_t shard_count;
     uint32_t failovers, handovers; /* a shard was taken from another node, or after a release */

@@ -476,8 +476,8 @@ static void judge(struct run *run)
     }
     mem_free(mem, report);
     check_text(run, sim_grow_model_judge(run->op.growth, &run->clients->history, &result->grow));
-    if (run->world.options.retention_s > 0 && run->op.segments_most > SHARD_SEGMENTS_MAX)
-        fail(run, SIM_WRONG, "a shard had %u segments", run->op.segments_most);
+    if (run->op.kept_rolls_most > SHARD_SEGMENTS_MAX)
+        fail(run, SIM_WRONG, "a shard kept %u rolled segments", run->op.kept_rolls_most);
     if (run->op.rolls_most > SHARD_SEGMENTS_MAX + full_segments(run))
         fail(run, SIM_WRONG, "a shard was rolled %u times", run->op.rolls_most);
     if (run->op.segments_short > 0)
