@@ -368,7 +368,11 @@ static void look_at(struct shard *shard, const struct log_segment *segment, bool
  * there: a cluster that is off for more than half of the time would keep ever more. So what has
  * been here for a whole retention of time in which it ran goes all the same. Each segment says how
  * long that was, or less; one in which time leaped, no more than it can have. Time may have been
- * set back: nothing goes that came behind the segment. True: a look is on its way. */
+ * set back: nothing goes that came behind the segment.
+ *
+ * The segments do not show how long the shard slept, so an instance that mostly sleeps never gets
+ * that far. It catches up when all that came before a pause has expired: the rest of the pause
+ * protects no message then. Returns true if a look is on its way. */
 static bool skip_pauses(struct shard *shard)
 {
     uint64_t retention_ms = shard->options.retention_ms;
@@ -389,6 +393,8 @@ static bool skip_pauses(struct shard *shard)
             continue;
         if (segment->is_unread)
             return false;
+        if (last_ms != 0 && is_expired(shard, last_ms))
+            continue;
         if (last_ms == 0 || first_ms == 0) {
             look_at(shard, segment, last_ms != 0);
             return true;
@@ -400,6 +406,8 @@ static bool skip_pauses(struct shard *shard)
             return false;
         }
     }
+    if (!BUG(shard->env, pause_outlives_messages))
+        shard_core_skip_gap(&shard->core, from_ms);
     return false;
 }
 

@@ -290,6 +290,36 @@ Test(shard_retention, owners_that_live_for_hours, .timeout = 120)
     }
 }
 
+/* No owner of a shard that mostly sleeps runs for a whole retention. A long outage protects the
+ * messages from before it, but it must not keep later ones. */
+Test(shard_retention, an_outage_does_not_keep_later_messages)
+{
+    struct scene scene;
+
+    scene_open(&scene, 840, 3);
+    scene.format = 6;
+    scene.retention_ms = 60000;
+    start_node(&scene);
+    until_serving(&scene);
+    send_many(&scene, 20);
+    crash_node(&scene);
+    env_sim_run_until(scene.world, env_sim_now_ns(scene.world) + 7200 * SECOND_NS);
+    for (unsigned wake = 0; wake < 5; wake++) {
+        start_node(&scene);
+        until_serving(&scene);
+        if (wake == 0)
+            send_many(&scene, 5);
+        run_ms(&scene, 9000);
+        if (wake < 4)
+            cr_expect_eq(scene.fake->shard.trim, wake < 2 ? 0 : 20, "wake %u", wake);
+        scene.fake->shard.sleep.kept_ms = scene.shard->core.kept_ms + 2 * 10000;
+        crash_node(&scene);
+        env_sim_run_until(scene.world, env_sim_now_ns(scene.world) + 10 * SECOND_NS);
+    }
+    cr_expect_geq(scene.fake->shard.trim, 25);
+    scene_close(&scene);
+}
+
 /* The clocks were an hour ahead for a while, and later nobody was there for long. By the log's
  * time a segment of wrong clocks is younger than what came behind it: that stays all the same. */
 Test(shard_retention, what_came_after_wrong_clocks_stays)

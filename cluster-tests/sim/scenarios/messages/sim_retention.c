@@ -133,22 +133,31 @@ static uint64_t count_missing(
     return missing;
 }
 
+/* A sleeping instance is never awake for a whole retention, so it has to catch up another way. */
+static void later_messages_go(struct sim_retention *retention)
+{
+    sim_client_send_again(retention->clients);
+    wait_ms(retention, ANSWERED_MS);
+    retention->clients->only_drain = true;
+    sim_retention_goes(retention);
+}
+
 void sim_retention_stays(struct sim_retention *retention)
 {
     struct sim_clients *clients = retention->clients;
     uint64_t first = clients->next_value, missing;
     size_t from = clients->history.count;
-    bool has_uncertain;
+    bool has_uncertain, sleeps = retention->world->options.sleep_ms != 0;
 
     retention->why[0] = 0;
     sim_client_audit(clients, false);
     sim_client_send_again(clients);
     wait_ms(retention, SEND_MS);
     clients->only_drain = true;
-    retention->world->is_pause = retention->world->options.sleep_ms != 0;
+    retention->world->is_pause = sleeps;
     wait_ms(retention, ANSWERED_MS + retention->world->options.sleep_ms);
     retention->world->is_pause = false;
-    cut_power(retention, 3 * retention->world->options.retention_s * 1000);
+    cut_power(retention, (sleeps ? 10 : 3) * retention->world->options.retention_s * 1000);
     sim_client_audit(clients, true);
     wait_ms(retention, READ_MS);
     missing = count_missing(clients, from, first, &has_uncertain);
@@ -156,4 +165,6 @@ void sim_retention_stays(struct sim_retention *retention)
         (void)text_format(retention->why, sizeof(retention->why),
             "%llu of %llu messages did not outlast a power cut that was longer than the retention",
             (unsigned long long)missing, (unsigned long long)(clients->next_value - first));
+    else if (sleeps)
+        later_messages_go(retention);
 }

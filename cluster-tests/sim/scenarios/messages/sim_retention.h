@@ -16,5 +16,5 @@ struct sim_retention {
 /* Nobody sends any more: after a while no message is left in any log. */
 void sim_retention_goes(struct sim_retention *retention);
 /* Some messages more, and a power cut of everything that lasts longer than they are kept: auditors
- * still get them. */
+ * still get them. If the instance sleeps, messages from after the power cut must go in time. */
 void sim_retention_stays(struct sim_retention *retention);

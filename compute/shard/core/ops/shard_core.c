@@ -328,10 +328,15 @@ void shard_core_keep(struct shard_core *core, uint64_t now_ns)
     core->kept_at_ns += passed_ms * 1000000u;
 }
 
-void shard_core_skip(struct shard_core *core, uint64_t time_ms)
+void shard_core_skip_gap(struct shard_core *core, uint64_t oldest_ms)
 {
     if (core->retention_ms > 0 && core->kept_ms > 0)
-        core->kept_ms = u64_max(core->kept_ms, u64_min(core->now_ms, time_ms + core->retention_ms));
+        core->kept_ms = u64_max(core->kept_ms, u64_min(core->now_ms, oldest_ms));
+}
+
+void shard_core_skip(struct shard_core *core, uint64_t time_ms)
+{
+    shard_core_skip_gap(core, time_ms + core->retention_ms);
 }
 
 bool shard_core_is_overloaded(const struct shard_core *core, uint64_t more_bytes, bool is_send)

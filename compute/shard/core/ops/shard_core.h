@@ -229,6 +229,8 @@ bool shard_core_set_back(struct shard_core *core);
 void shard_core_keep(struct shard_core *core, uint64_t now_ns);
 /* What came before `time_ms` was here for long enough: it goes on from where that has gone. */
 void shard_core_skip(struct shard_core *core, uint64_t time_ms);
+/* No unexpired message is older than `oldest_ms`, so retention may go on from there. */
+void shard_core_skip_gap(struct shard_core *core, uint64_t oldest_ms);
 /* An AGE record tells the next owner how far retention has come, where that is much more than the
  * log says; otherwise a quiet shard whose owner changes often would keep its messages for ever.
  * `is_soon`: after some minutes, since this owner may not live for long. */
