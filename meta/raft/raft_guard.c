@@ -65,6 +65,17 @@ bool raft_guard_may_campaign(struct raft_node *node)
                    raft_node_mark(node, raft_log_last(&node->log)), node->guard.floor));
 }
 
+/* The Raft core skips an entry whose index and term it has. It would then append the rest of the
+ * leader's history to this voter's own. */
+static bool has_other_contents(
+    const struct raft_node *node, uint64_t index, const struct raft_codec_entry *theirs)
+{
+    const struct raft_log_entry *ours = raft_log_at(&node->log, index);
+
+    return ours != NULL && ours->term == theirs->term && !BUG(node->env, histories_joined) &&
+           (ours->type != theirs->type || !bytes_equal(ours->payload, theirs->payload));
+}
+
 /* The leader has another entry where this voter has applied one, or other contents under the same
  * term. One of the two logs has forgotten commands, and this voter must keep its own. */
 static bool is_fork(const struct raft_node *node, const struct raft_received *received)
@@ -80,6 +91,8 @@ static bool is_fork(const struct raft_node *node, const struct raft_received *re
         uint64_t theirs = i == 0 ? append->prev_log_term : received->entries[i - 1].term;
 
         if (index <= node->applied_index && ours != 0 && ours != theirs)
+            return true;
+        if (i > 0 && has_other_contents(node, index, &received->entries[i - 1]))
             return true;
     }
     return false;

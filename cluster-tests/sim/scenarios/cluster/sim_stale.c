@@ -7,6 +7,7 @@
 #include "cluster-tests/sim/scenarios/cold/sim_cold.h"
 #include "compute/ownership.h"
 #include "meta/node/metadata_node_private.h"
+#include "meta/raft/raft_node_private.h"
 #include "storage/segments/segment_store.h"
 
 #define MS             UINT64_C(1000000)
@@ -354,6 +355,32 @@ static bool may_be_unnoticed(const struct sim_world *world)
     return world->options.stale == 3 && count < world->options.shards;
 }
 
+/* Equal commands at one index must follow equal histories, even if two leaders had one term. */
+static bool has_joined_histories(const struct raft_log *ours, const struct raft_log *theirs)
+{
+    for (uint64_t index = raft_log_last(ours);; index--) {
+        const struct raft_log_entry *a = raft_log_at(ours, index), *b = raft_log_at(theirs, index);
+
+        if (a == NULL)
+            return false;
+        if (b != NULL && a->type == RAFT_RECORD_COMMAND && a->term == b->term &&
+            bytes_equal(a->payload, b->payload) && a->chain != b->chain)
+            return true;
+    }
+}
+
+static void compare_logs(struct sim_stale *stale)
+{
+    struct sim_world *world = stale->op->world;
+
+    for (struct sim_node *a = world->nodes; a < world->nodes + world->count; a++) {
+        for (struct sim_node *b = world->nodes; b < a && serving(a) != NULL; b++)
+            stale->has_joined_histories |=
+                serving(b) != NULL &&
+                has_joined_histories(&a->voter->raft->log, &b->voter->raft->log);
+    }
+}
+
 /* The operator stays until the cluster is well. Returns its leader, or NULL if that takes too long.
  */
 static const struct metadata_node *attend(struct sim_stale *stale, bool may_recover)
@@ -364,6 +391,7 @@ static const struct metadata_node *attend(struct sim_stale *stale, bool may_reco
     while (sim_world_now_ms(world) <= until_ms) {
         const struct metadata_node *leader = sound_leader(world);
 
+        compare_logs(stale);
         if (leader != NULL && !stale->is_calling && !may_be_unnoticed(world))
             return leader;
         /* Stale metadata can name a checkpoint that is only in a bucket which it has forgotten. */
@@ -410,6 +438,8 @@ const char *sim_stale_end(struct sim_nemesis *nemesis)
      * now brings the other history. */
     if (leader != NULL && world->options.stale == 3)
         leader = attend(stale, true);
+    if (stale->has_joined_histories)
+        return judge_tenant(stale, "a voter has appended one history to another");
     if (leader == NULL)
         return judge_tenant(stale, "the metadata service has not recovered from its stale state");
     return judge_tenant(stale,

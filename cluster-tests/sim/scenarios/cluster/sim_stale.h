@@ -31,6 +31,7 @@ struct sim_stale {
     bool is_calling;
     uint64_t topic; /* the id of the topic that was made; 0: none was acknowledged */
     bool has_gone_back;
+    bool has_joined_histories; /* in the log of some voter */
     struct sim_tenant *tenant; /* or NULL */
     char wrong[200];
 };
