@@ -89,11 +89,16 @@ static void learn_time(struct cluster_clock *clock, int64_t own_base_ms)
     bool all_spoke;
 
     if (lease_time(clock->lease, own_base_ms, &base_ms, &all_spoke) == 0) {
-        bool agree = lease_clocks_agree(
-            clock->lease, own_base_ms, env_now_ns(env), clock->silence_ns, &base_ms);
+        uint32_t agreeing_count;
+        bool agree = lease_clocks_agree(clock->lease, own_base_ms, env_now_ns(env),
+            clock->silence_ns, &base_ms, &agreeing_count);
 
         if (!all_spoke || (!agree && env_now_ms(env) < time->since_ms + CLOCKS_WAIT_MS))
             return;
+        clock->has_guessed = agreeing_count == 1;
+        if (clock->has_guessed)
+            LOG_EVENT(env, LOG_WARN, "cluster.time_guessed", "own_apart_ms=%lld",
+                (long long)(own_base_ms - base_ms));
         if (base_ms - time->base_ms > CLUSTER_TIME_STEP_MS)
             LOG_EVENT(env, LOG_INFO, "cluster.paused", "for_ms=%lld",
                 (long long)(base_ms - time->base_ms));

@@ -41,6 +41,7 @@ struct cluster_clock {
     uint64_t learning_until_ms; /* on our monotonic clock: the nodes may still correct the time */
     uint64_t latest_ms;         /* that was told or stamped while we lead */
     bool is_setting;            /* a person sets it: nobody hears of it before it is so */
+    bool has_guessed;           /* it took the time from clocks of which no two agreed */
     bool is_own_apart;          /* our wall clock from the others' */
     uint64_t apart_ms;          /* the nodes' clocks from cluster time, either way */
 };

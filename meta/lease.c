@@ -392,7 +392,7 @@ static uint64_t distance(int64_t a, int64_t b)
 }
 
 bool lease_clocks_agree(const struct lease *lease, int64_t own_base_ms, uint64_t now_ns,
-    uint64_t silence_ns, int64_t *out_base_ms)
+    uint64_t silence_ns, int64_t *out_base_ms, uint32_t *out_count)
 {
     int64_t clocks[LEASE_NODES_MAX + 1];
     uint32_t count = sort_clocks(lease, own_base_ms, now_ns, silence_ns, clocks);
@@ -412,6 +412,7 @@ bool lease_clocks_agree(const struct lease *lease, int64_t own_base_ms, uint64_t
     for (uint32_t i = 0; i < lease->count; i++)
         all +=
             lease->nodes[i].state != META_NODE_LOST && lease->nodes[i].state != META_NODE_REMOVED;
+    *out_count = most;
     return 2 * most > all;
 }
 

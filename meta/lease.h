@@ -113,9 +113,9 @@ MUST_USE bool lease_clock(const struct lease *lease, int64_t own_base_ms, uint64
     uint64_t silence_ns, int64_t *out_base_ms);
 /* The middle of the largest group of clocks that differ by LEASE_AGREE_MS at most, of equal ones
  * the nearest to the median, and measured like it. False: it is not most of all nodes, those that
- * have not come yet included. */
+ * have not come yet included. `out_count` is the size of that group. */
 MUST_USE bool lease_clocks_agree(const struct lease *lease, int64_t own_base_ms, uint64_t now_ns,
-    uint64_t silence_ns, int64_t *out_base_ms);
+    uint64_t silence_ns, int64_t *out_base_ms, uint32_t *out_count);
 /* Cluster time as the nodes know it that heard it from a leader before us, less our monotonic
  * clock: the latest within LEASE_LATE_MS of their median, for an answer may have come late to some,
  * and a person may have set it back without others. How many they are; 0 with `all_spoke`: nobody

@@ -208,6 +208,22 @@ Test(cluster_time, a_pause_is_no_step)
     clocks_are(&scene, 60 * HOUR_MS, 500);
     expect_near(stamp(&scene), 60 * HOUR_MS, 50);
     cr_expect_not(scene.fixture.voter->propose.clock.time.is_apart);
+    cr_expect_not(scene.fixture.voter->propose.clock.has_guessed);
+    meta_fixture_deinit(&scene.fixture);
+}
+
+Test(cluster_time, a_leader_that_finds_no_two_equal_clocks_reports_its_guess)
+{
+    struct scene scene;
+
+    begin(&scene, 12);
+    restart(&scene);
+    scene.told_ms = 0;
+    live(&scene, 4000, 30000, HOUR_MS);
+    cr_expect_not(knows(&scene));
+    live(&scene, 2000, 30000, HOUR_MS);
+    expect_near(stamp(&scene), 30000, 50);
+    cr_expect(scene.fixture.voter->propose.clock.has_guessed);
     meta_fixture_deinit(&scene.fixture);
 }
 

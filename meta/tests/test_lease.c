@@ -296,7 +296,8 @@ Test(lease, the_clocks_that_agree)
             says.wall_ms = (uint64_t)(cases[i].clocks[k] + (int64_t)(now_ns / 1000000u));
             cr_assert(lease_renew(&lease, &says, now_ns));
         }
-        bool is_most = lease_clocks_agree(&lease, cases[i].own, now_ns + 1, 1000, &base_ms);
+        uint32_t count;
+        bool is_most = lease_clocks_agree(&lease, cases[i].own, now_ns + 1, 1000, &base_ms, &count);
         cr_expect_eq(is_most, cases[i].is_most, "case %u", i);
         cr_expect_eq(base_ms, cases[i].want, "case %u: %ld", i, base_ms);
         lease_deinit(&lease);

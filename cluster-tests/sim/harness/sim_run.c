@@ -487,7 +487,9 @@ static void judge(struct run *run)
     if (env_sim_log_errors(run->world.sim) > 0)
         fail(run, SIM_WRONG, "%llu errors in logs, the first: %s",
             (unsigned long long)env_sim_log_errors(run->world.sim), run->watch.error);
-    if (run->watch.time_apart_ms > SIM_TIME_APART_MS_MAX)
+    /* If the nodes with right clocks are away, nothing can tell the leader which clock is right. */
+    bool is_time_unknowable = run->watch.is_time_guessed && run->world.options.clocks > 1;
+    if (run->watch.time_apart_ms > SIM_TIME_APART_MS_MAX && !is_time_unknowable)
         fail(run, SIM_WRONG, "cluster time was %llu ms from the true time",
             (unsigned long long)run->watch.time_apart_ms);
     if (run->watch.rolling_ms > SIM_ROLLING_MS_MAX + run->world.options.trouble_ms)

@@ -183,6 +183,8 @@ static void look_at_time(struct sim_watch *watch)
                 : 0;
         uint64_t apart_ms = time_ms > true_ms ? time_ms - true_ms : true_ms - time_ms;
 
+        if (node->role == SIM_META && is_up(node))
+            watch->is_time_guessed |= node->voter->propose.clock.has_guessed;
         if (time_ms != 0 && apart_ms > watch->time_apart_ms)
             watch->time_apart_ms = apart_ms;
     }

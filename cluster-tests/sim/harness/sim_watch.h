@@ -23,6 +23,7 @@ struct sim_watch {
         rolling_ns[SIM_SHARDS_MAX];     /* since when it rolls, with storage nodes to go to; or 0 */
     uint64_t rolling_ms, rolling_shard; /* the longest time, and whose */
     uint64_t time_apart_ms;      /* how far a compute node's cluster time was from the true time */
+    bool is_time_guessed;        /* a leader reached no two clocks that agreed */
     uint64_t term, leader_count; /* of the last metadata leader; how many there were */
     char error[240];             /* the first that a node had no right to; the world counts them */
 };
