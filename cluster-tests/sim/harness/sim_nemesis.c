@@ -454,6 +454,19 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
     }
 }
 
+uint32_t sim_nemesis_storage_failures(const struct sim_nemesis *nemesis)
+{
+    const uint32_t failures = 1u << SIM_FAULT_POWER | 1u << SIM_FAULT_KILL |
+                              1u << SIM_FAULT_MID_OP | 1u << SIM_FAULT_DISK | 1u << SIM_FAULT_ROT |
+                              1u << SIM_FAULT_WIPE;
+    uint32_t count = 0;
+
+    for (const struct sim_op *op = nemesis->ops; op < nemesis->ops + nemesis->count; op++)
+        count += op->is_begun && (failures >> op->fault & 1) != 0 &&
+                 (op->nodes & of_role(nemesis->world, SIM_STORAGE)) != 0;
+    return count;
+}
+
 bool sim_nemesis_is_calm(const struct sim_nemesis *nemesis)
 {
     for (uint32_t i = 0; i < nemesis->count; i++) {

@@ -52,6 +52,8 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms);
 /* Nothing is in the way of anybody: wrong clocks are not, nor a disk that stays full. Nodes that
  * are down are another matter. */
 bool sim_nemesis_is_calm(const struct sim_nemesis *nemesis);
+/* Counts the faults that have stopped a storage node or damaged its disk. */
+uint32_t sim_nemesis_storage_failures(const struct sim_nemesis *nemesis);
 /* Ends everything; all nodes are let go. */
 void sim_nemesis_heal(struct sim_nemesis *nemesis);
 void sim_nemesis_print(const struct sim_nemesis *nemesis, uint32_t op, FILE *out);

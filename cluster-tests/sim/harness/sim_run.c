@@ -478,7 +478,9 @@ static void judge(struct run *run)
     check_text(run, sim_grow_model_judge(run->op.growth, &run->clients->history, &result->grow));
     if (run->op.kept_rolls_most > SHARD_SEGMENTS_MAX)
         fail(run, SIM_WRONG, "a shard kept %u rolled segments", run->op.kept_rolls_most);
-    if (run->op.rolls_most > SHARD_SEGMENTS_MAX + full_segments(run))
+    /* An owner rolls to leave a failed replica, so a long run may need a roll for each failure. */
+    uint64_t rolls_max = u64_max(SHARD_SEGMENTS_MAX, sim_nemesis_storage_failures(&run->nemesis));
+    if (run->op.rolls_most > rolls_max + full_segments(run))
         fail(run, SIM_WRONG, "a shard was rolled %u times", run->op.rolls_most);
     if (run->op.segments_short > 0)
         fail(run, SIM_WRONG, "fewer than a quorum of whole copies: %s", run->op.shortage);
