@@ -27,6 +27,28 @@ async function percentOfCore(what, seconds) {
   return total;
 }
 
+// A request's process can end between the two reads.
+function readProc(path) {
+  try {
+    return fs.readFileSync(`/proc/${path}`, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+// The highest peak among the child processes of a node, which are sampled every millisecond while `action` runs.
+async function peakMibOfChildren(pid, action) {
+  let kib = 0;
+  const timer = setInterval(() => {
+    for (const child of readProc(`${pid}/task/${pid}/children`).split(' ').filter(Boolean)) {
+      const status = readProc(`${child}/status`);
+      if (/^Name:\s+tidectl$/m.test(status)) kib = Math.max(kib, Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1] ?? 0));
+    }
+  }, 1);
+  await action().finally(() => clearInterval(timer));
+  return Math.round(kib / 1024);
+}
+
 run(async (browser) => {
   const { shows } = visitorOf(browser);
   fs.writeFileSync(`${scratch}/all.json`, JSON.stringify({ topics: numbers.map((n) => ({ name: `topic-${n}` })), groups: numbers.map((n) => ({ name: `group-${n}` })) }));
@@ -46,6 +68,14 @@ run(async (browser) => {
       console.log(`# ${page[0]}: usable after ${times.join(', ')} ms when loaded anew, and ${Math.round(await switchMs(browser, 'default', page))} ms after a link (target: 1000 ms)`);
     });
   }
+  await check('requests run in child processes of the metadata node', async () => {
+    const { pid } = JSON.parse(read('cluster.json')).nodes.find(({ name }) => name === 'meta-1');
+    const mib = await peakMibOfChildren(pid, async () => {
+      for (const page of pages) await loadMs(browser, `${base}/#/default`, page);
+    });
+    assert.ok(mib > 0);
+    console.log(`# a request's process takes up to ${mib} MiB`);
+  });
   await check('the filter finds one of the topics', async () => {
     await loadMs(browser, `${base}/#/default`, pages[1]);
     const ms = await browser.value(`(() => { const input = document.querySelector('#topics input'), begun = performance.now();
