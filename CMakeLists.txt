@@ -1,14 +1,15 @@
 cmake_minimum_required(VERSION 3.22)
 project(tidemq VERSION 0.20.1 LANGUAGES C)
 
-# Options. TIDE_SANITIZE: "", address (with undefined), thread. TIDE_FUZZ wants clang.
+# Options; CMakePresets.json names their usual combinations.
+# TIDE_SANITIZE: "", address (with undefined), thread. TIDE_FUZZ wants clang.
 set(TIDE_SANITIZE "" CACHE STRING "address or thread; empty for none")
 option(TIDE_FUZZ "build the libFuzzer targets" OFF)
 option(TIDE_BUGS "planted bugs can be switched on in simulation; never for a release" OFF)
 option(TIDE_NEXT_VERSION "a made-up next version, to test upgrades; never for a release" OFF)
 option(TIDE_QUICK "the short first build of tools/run: less optimization, and no debug information" OFF)
 option(TIDE_TESTS "build the unit tests, which need Criterion" ON)
-# A new compiler's warnings must not stop a user's build. tools/test turns this on, and so do the options that only tests use.
+# A new compiler's warnings must not stop a user's build. The preset dev turns this on, and so do the options that only tests use.
 set(only_for_tests OFF)
 if(TIDE_SANITIZE OR TIDE_FUZZ OR TIDE_BUGS OR TIDE_NEXT_VERSION)
     set(only_for_tests ON)
@@ -48,14 +49,4 @@ endforeach()
 include(quick)
 include(profile)
 include(install)
-
-# Which fuzz targets there are, with their corpora, for tools/test.
-if(TIDE_FUZZ)
-    get_property(targets GLOBAL PROPERTY TIDE_FUZZ_TARGETS)
-    set(lines "")
-    foreach(target IN LISTS targets)
-        get_target_property(corpus ${target} TIDE_CORPUS)
-        string(APPEND lines "${target} ${corpus}\n")
-    endforeach()
-    file(WRITE "${CMAKE_BINARY_DIR}/fuzz-targets.txt" "${lines}")
-endif()
+include(checks)

@@ -32,8 +32,8 @@ tide_test(env_ports_tests SOURCES tests/env_fixture.c tests/test_env_uv_ports.c 
 # A plain main: what TSan judges (TIDE_SANITIZE=thread).
 add_executable(env_uv_threads tests/env_uv_threads.c)
 target_link_libraries(env_uv_threads PRIVATE tide_flags tide_env_uv)
-add_test(NAME env_uv_threads COMMAND env_uv_threads)
-set_tests_properties(env_uv_threads PROPERTIES LABELS unit TIMEOUT 120)
+add_test(NAME env_uv_threads COMMAND ${sanitized} $<TARGET_FILE:env_uv_threads>)
+set_tests_properties(env_uv_threads PROPERTIES LABELS "unit;${runs_of_unit}" TIMEOUT 120)
 tide_test(env_sim_tests
     SOURCES
         tests/test_env_sim.c tests/test_env_sim_disk.c tests/test_env_sim_sql.c

@@ -1,4 +1,4 @@
-# Proof over whole clusters. What runs official clients and real processes is started by tools/test.
+# Tests of whole clusters. pytest runs those with real processes (README.md).
 add_subdirectory(checkers)
 add_subdirectory(sim)
 add_subdirectory(flood)

@@ -1,4 +1,4 @@
-# Runs .ci/run for each change. docs/internals/testing.md says what it covers.
+# Runs the merge check for each change. docs/internals/testing.md says what it covers.
 name: CI
 
 on:

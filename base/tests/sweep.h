@@ -1,8 +1,8 @@
 /* The length of a sweep: a test that repeats one scenario with many seeds.
  *
  * A few sweeps take most of the time of the unit tests, and the sanitizers make them ten times
- * slower. CI runs every seed without sanitizers, and sets TIDE_SHORT_SWEEPS for the run with them.
- * The nightly run takes every seed in both builds. */
+ * slower. So the merge check and the short run set TIDE_SHORT_SWEEPS. The full run takes every
+ * seed, with and without sanitizers. */
 #pragma once
 
 #include <stdint.h>

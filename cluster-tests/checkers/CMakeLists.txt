@@ -12,4 +12,4 @@ target_sources(tide_checkers PRIVATE check_priority.c)
 target_sources(checker_tests PRIVATE tests/test_check_priority.c)
 # An empty file is no sound history: it says so and fails, whatever else it prints.
 add_test(NAME tide_check_empty COMMAND sh -c "! $<TARGET_FILE:tide-check> /dev/null")
-set_tests_properties(tide_check_empty PROPERTIES LABELS unit TIMEOUT 30)
+set_tests_properties(tide_check_empty PROPERTIES LABELS "unit;${runs_of_unit}" TIMEOUT 30)

@@ -13,9 +13,9 @@ import hmac
 import json
 import secrets
 import shutil
-import socket
 import ssl
 import subprocess
+import sys
 import threading
 import time
 from contextlib import closing, suppress
@@ -26,6 +26,10 @@ from typing import Self
 from urllib.parse import quote, urlencode
 from xml.etree import ElementTree
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from harness.ports import Ports  # noqa: E402
+
 WEED = shutil.which("/opt/tidemq-seaweedfs/bin/weed") or shutil.which("weed")
 HOST = "127.0.0.1"
 BUCKET = "cold"
@@ -34,26 +38,14 @@ PATIENCE_S = 120
 PORT_FLAGS = [f"{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
 
 
-def free_ports(count: int) -> list[int]:
-    """Chooses ports below the ephemeral range, so that no outgoing connection takes one while the server is stopped."""
-    ports: list[int] = []
-    while len(ports) < count:
-        port = 2100 + secrets.randbelow(2900)
-        with suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as reservation:
-            reservation.bind((HOST, port))  # Other tests skip this number, also while the server does not listen.
-            socket.create_server((HOST, port)).close()
-            reservation.detach()  # It lasts until this process exits.
-            ports.append(port)
-    return ports
-
-
 class Server:
     """SeaweedFS with one bucket. It keeps its ports and its objects across restarts."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory.resolve()
         self.directory.mkdir(parents=True, exist_ok=True)
-        self.ports = dict(zip(PORT_FLAGS, free_ports(len(PORT_FLAGS)), strict=True))
+        self.reservation = Ports()
+        self.ports = {flag: self.reservation.base + number for number, flag in enumerate(PORT_FLAGS)}
         self.port = self.ports["s3.port"]
         self.url = f"http://{HOST}:{self.port}/{BUCKET}"
         self.access_key, self.secret = secrets.token_hex(10), secrets.token_hex(20)

@@ -92,7 +92,7 @@ run_classic_test() {
         take_ports || give_up "ports are free"
         bases+=("$ports")
     done
-    PYTHONPATH=$root/cluster-tests/lib exec python3 -B "$0.d/main.py" "$classic_length" "${bases[*]}" "$classic_clients" "${classic_cases[@]}"
+    PYTHONPATH=$root/cluster-tests/lib:$root/cluster-tests exec python3 -B "$0.d/main.py" "$classic_length" "${bases[*]}" "$classic_clients" "${classic_cases[@]}"
 }
 
 # run_mirror_test [full] [VERSION] [CASE...]: like run_classic_test, with ports for TideMQ and for Apache RocketMQ.

@@ -7,7 +7,7 @@
 . "$root/cluster-tests/lib/check.sh"
 downloads=${TIDE_E2E_CACHE:-/var/tmp/tidemq-e2e}
 clients=$root/cluster-tests/clients cache=$root/build/clients
-mkdir -p "$downloads/ports" "$cache"
+mkdir -p "$downloads" "$cache"
 
 tidectl() { TIDEMQ_DIR=$dir "$root/build/bin/tidectl" "$@"; }
 client() { sed -nE "s/.*\"$1\": *\"?([^\",}]*)\"?.*/\1/p" "$dir/client.json" | head -n 1; }
@@ -38,28 +38,11 @@ ended() { # node [exit status]: the supervisor saw its last process end, and how
     grep "node.ended node=$1 " "$dir/supervisor.log" | tail -n 1 | grep "${2+ exit=$2 *$}" >/dev/null
 }
 
-
-# The first ports of a cluster, in $ports: the k-th node of a role is 100 (k - 1) above the first, so that ten clusters fit a
-# thousand ports, and each has base + 8 and base + 9 to itself. The lock is inherited: the place is taken as long as this script or
-# a process of its cluster lives.
+# Reserves a block of ports, and sets $ports to its first (harness/ports.py). The reservation lasts as long as this script or a process
+# of its cluster lives.
 take_ports() {
-    local range=${TIDE_PORTS:-18000-27999} slot lock
-    for ((slot = 0; ; slot++)); do
-        ports=$((${range%-*} + slot / 10 * 1000 + slot % 10 * 10))
-        [ $((ports - slot % 10 * 10 + 999)) -le "${range#*-}" ] || { echo "no free ports in $range"; return 1; }
-        exec {lock}>"$downloads/ports/$ports"
-        flock -n "$lock" && ports_are_free && return
-        exec {lock}>&-
-    done
-}
-ports_are_free() { # nobody listens on one of them, who did not ask here
-    local state port
-    while read -r _ port _ state _; do
-        [ "$state" = 0A ] || continue
-        port=$((16#${port##*:} - ports))
-        [ $port -ge 0 ] && [ $port -lt 1000 ] && [ $((port % 100)) -lt 10 ] && return 1
-    done < <(cat /proc/net/tcp /proc/net/tcp6 2>/dev/null)
-    return 0
+    local lock
+    exec {lock}>>"$downloads/ports.lock" && ports=$(python3 -B -S "$root/cluster-tests/harness/ports.py" "$lock")
 }
 
 cluster_up() { # more of `dev up`

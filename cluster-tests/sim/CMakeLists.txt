@@ -20,3 +20,5 @@ tide_test(tenants_sim_tests SOURCES test_tenants.c USES tide_sim LABEL sim TIMEO
 # One cluster that grows to hundreds of nodes: see scale/README.md.
 tide_program(scale_sim SOURCES scale/main.c scale/scale_cluster.c scale/scale_load.c scale/scale_meter.c scale/scale_report.c
     USES tide_compute tide_shard tide_meta tide_storage tide_clients tide_grpc tide_http_admin tide_env_sim)
+
+include(campaigns.cmake)

@@ -1,6 +1,6 @@
 /* Goal: whole clusters keep the contract under drawn faults, a run is a function of its seed, and
  * the judge is awake. Method: seeds, each twice; then runs whose history or cluster is known to be
- * bad. TIDE_SIM_SEED and TIDE_SIM_SEEDS choose others (tools/test takes the commit's). */
+ * bad. TIDE_SIM_SEED and TIDE_SIM_SEEDS choose others. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -189,7 +189,7 @@ Test(campaign, secrets_are_sealed_after_an_upgrade, .timeout = 900)
     }
 }
 
-/* See sim_years.h. tools/test runs such seeds. */
+/* See sim_years.h. campaigns.txt has more such seeds. */
 Test(campaign, years_draw_two_kinds_and_later_options_overrule)
 {
     for (uint64_t seed = 1; seed <= 1000; seed++) {

@@ -1,20 +1,15 @@
 """Official clients of both protocols, which send to one topic and consume it while a test changes their cluster."""
 import contextlib
-import subprocess
 from pathlib import Path
 
 from check import check
 from classic.agent import Agent
-from classic.case import Case, Traffic, wait_until
-from classic.cluster import Cluster
+from classic.case import Case, Traffic
+from harness import clients
+from harness.cluster import Cluster
+from harness.wait import wait_until
 
-ROOT = Path(__file__).resolve().parents[2]
 CLIENTS = ("4.9.8", "grpc")
-
-
-def build(client):
-    script = 'root=$0; . "$root/cluster-tests/lib/lib.sh"; . "$root/cluster-tests/lib/classic.sh"; classic_client "$1"'
-    subprocess.run(["bash", "-c", script, ROOT, client], check=True)
 
 
 def check_arrival(consumer, sent):
@@ -39,8 +34,8 @@ def applications(folder, keys, topic):
     with contextlib.ExitStack() as processes:
         cases = []
         for client in CLIENTS:
-            build(client)
-            cases.append(Case(None, cluster, Agent(client, cluster.folder.with_name(client)), topic))
+            clients.build_classic(client)
+            cases.append(Case(cluster, Agent(client, cluster.folder.with_name(client)), topic))
             processes.callback(cases[-1].agent.kill)
         with contextlib.ExitStack() as sending:
             for case in cases:

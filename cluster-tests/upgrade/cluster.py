@@ -8,14 +8,13 @@ import json
 import os
 import re
 import signal
-import socket
 import subprocess
+import sys
 import time
 
-PORT_FIRST = int(os.environ.get("TIDE_UPGRADE_PORT", "20100"))
-PORT_TRIES = 40  # bases PORT_FIRST, + 10, ...; node k of a role is 100 (k - 1) above
-PORTS_OF_A_NODE = 8
-NODES_OF_A_ROLE = 3
+sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from harness.ports import Ports  # noqa: E402
+
 CALL_SECONDS = 120
 TAIL_WAITS = ("1s", "5s", "15s")
 
@@ -29,29 +28,11 @@ def refusal(words, result):
                                                 result.stderr.strip()[-400:]))
 
 
-def port_is_free(port):
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-    return True
-
-
-def port_bases():
-    for index in range(PORT_TRIES):
-        base = PORT_FIRST + index // 10 * 300 + index % 10 * 10
-        ports = [base + 100 * node + port
-                 for node in range(NODES_OF_A_ROLE) for port in range(PORTS_OF_A_NODE)]
-        if all(port_is_free(port) for port in ports):
-            yield base
-
-
 class Cluster:
     def __init__(self, build, folder):
         self.build = os.path.abspath(build)
         self.folder = os.path.abspath(folder)
+        self.ports = None
         self.environment = dict(os.environ, TIDEMQ_DIR=self.folder,
                                 TIDEMQ_CONFIG=self.folder + ".toml")
         for name in ("TIDEMQ_META", "TIDEMQ_TLS", "TIDEMQ_CONTEXT"):
@@ -60,16 +41,8 @@ class Cluster:
     # ---- processes ----
 
     def start(self, *words):
-        """`dev up` on the first ports that are free; who takes one meanwhile makes it try others."""
-        for base in port_bases():
-            result = self.run("dev", "up", "--detach", "--timeout", "90s", "--port-base", str(base), *words)
-            if result.returncode == 0:
-                return
-            if "in use" not in result.stderr:
-                break
-        else:
-            raise Refused("no free ports from %d on" % PORT_FIRST)
-        raise refusal(("dev", "up"), result)
+        self.ports = self.ports or Ports()
+        self.do("dev", "up", "--detach", "--timeout", "90s", "--port-base", str(self.ports.base), *words)
 
     def stop(self):
         return self.run("dev", "down").returncode == 0

@@ -104,6 +104,42 @@ target_link_options(tide_test_start INTERFACE -Wl,--export-dynamic-symbol=mbedtl
 # arena there with MAP_FIXED. That can replace pages of a position-independent program, or its heap.
 target_link_options(tide_test_start INTERFACE -no-pie)
 
+# The labels of a test name its subject, and the runs of tools/test that include it (docs/internals/testing.md):
+#   short, merge   also the short run, or the merge check
+#   slow           only the full run; a subject that is named without `full` leaves it out
+# TIDE_PRESET_TESTS names the preset whose tests this tree has.
+set(sanitized "")
+if(TIDE_SANITIZE STREQUAL "address")
+    set(TIDE_PRESET_TESTS asan)
+    set(sanitized "${CMAKE_SOURCE_DIR}/tools/cmake/sanitized")
+    # A simulated power cut forgets a machine, but not the memory that libraries hold for it.
+    set(simulated_leaks "LSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tools/lint/leaks.txt:print_suppressions=0")
+    set(runs_of_unit merge)
+elseif(TIDE_SANITIZE)
+    set(TIDE_PRESET_TESTS tsan)
+    set(runs_of_unit merge)
+elseif(TIDE_BUGS)
+    set(TIDE_PRESET_TESTS bugs)
+elseif(TIDE_TESTS AND NOT (TIDE_COVERAGE OR TIDE_NEXT_VERSION OR TIDE_PORTABLE))
+    set(TIDE_PRESET_TESTS dev)
+    set(runs_of_unit short)
+    set(runs_of_sim merge)
+endif()
+
+# tide_check(name LABELS subject run... COMMAND word...): a test that is no Criterion program. It runs in the repository's root.
+# Unless the merge check or the short run has it, ctest knows it only with `-C full`.
+function(tide_check name)
+    cmake_parse_arguments(A "" "" "LABELS;COMMAND" ${ARGN})
+    set(only CONFIGURATIONS full)
+    set(timeout 6000)
+    if("merge" IN_LIST A_LABELS OR "short" IN_LIST A_LABELS)
+        set(only "")
+        set(timeout 1200)
+    endif()
+    add_test(NAME ${name} COMMAND ${sanitized} ${A_COMMAND} ${only} WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}")
+    set_tests_properties(${name} PROPERTIES LABELS "${A_LABELS}" TIMEOUT ${timeout})
+endfunction()
+
 # tide_test(name SOURCES tests/test_a.c ... [USES lib ...] [LABEL unit]): one Criterion binary.
 # COST: of the long ones the highest starts first, so that no core waits for it at the end.
 function(tide_test name)
@@ -122,9 +158,13 @@ function(tide_test name)
     add_executable(${name} ${A_SOURCES})
     target_link_libraries(${name} PRIVATE tide_flags tide_test_start ${A_USES} PkgConfig::criterion)
     # Criterion's runner leaks where tests run side by side, and LeakSanitizer tells.
-    add_test(NAME ${name} COMMAND ${name} --jobs $<IF:$<BOOL:${TIDE_SANITIZE}>,1,8>)
-    set_tests_properties(${name} PROPERTIES LABELS ${A_LABEL} TIMEOUT ${A_TIMEOUT}
+    add_test(NAME ${name} COMMAND ${sanitized} $<TARGET_FILE:${name}> --jobs $<IF:$<BOOL:${TIDE_SANITIZE}>,1,8>)
+    set(labels ${A_LABEL} ${runs_of_${A_LABEL}})
+    set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${A_TIMEOUT}
         FAIL_REGULAR_EXPRESSION "Tested: 0 ")
+    if(sanitized AND A_LABEL STREQUAL "sim")
+        set_tests_properties(${name} PROPERTIES ENVIRONMENT "${simulated_leaks}")
+    endif()
     if(A_COST)
         set_tests_properties(${name} PROPERTIES COST ${A_COST})
     endif()
@@ -135,11 +175,15 @@ function(tide_bench name)
     cmake_parse_arguments(A "" "" "SOURCES;USES" ${ARGN})
     add_executable(${name} ${A_SOURCES})
     target_link_libraries(${name} PRIVATE tide_flags ${A_USES})
-    add_test(NAME ${name} COMMAND ${name} --smoke)
-    set_tests_properties(${name} PROPERTIES LABELS bench TIMEOUT 120)
+    if(TIDE_PRESET_TESTS STREQUAL "dev")
+        add_test(NAME ${name} COMMAND ${name} --smoke)
+        set_tests_properties(${name} PROPERTIES LABELS "unit;short;merge" TIMEOUT 120)
+    endif()
 endfunction()
 
 # tide_fuzz(name SOURCES fuzz/fuzz_a.c CORPUS dir [USES ...]): libFuzzer where TIDE_FUZZ is on.
+# Its test replays the corpus. `tools/test search` takes the programs and their corpora from fuzz-targets.txt.
+file(WRITE "${CMAKE_BINARY_DIR}/fuzz-targets.txt" "")
 function(tide_fuzz name)
     if(NOT TIDE_FUZZ)
         return()
@@ -148,7 +192,8 @@ function(tide_fuzz name)
     add_executable(${name} ${A_SOURCES})
     target_link_libraries(${name} PRIVATE tide_flags ${A_USES})
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
-    set_property(GLOBAL APPEND PROPERTY TIDE_FUZZ_TARGETS ${name})
-    set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/fuzz"
-        TIDE_CORPUS "${CMAKE_CURRENT_SOURCE_DIR}/${A_CORPUS}")
+    set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/fuzz")
+    file(APPEND "${CMAKE_BINARY_DIR}/fuzz-targets.txt" "${name} ${CMAKE_CURRENT_SOURCE_DIR}/${A_CORPUS}\n")
+    add_test(NAME ${name} COMMAND ${name} -runs=0 -seed=1 -rss_limit_mb=1024 -timeout=10 "${CMAKE_CURRENT_SOURCE_DIR}/${A_CORPUS}")
+    set_tests_properties(${name} PROPERTIES LABELS "fuzz;merge" TIMEOUT 600)
 endfunction()

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from check import check, results, summarize
 from classic.agent import BUILT, JAVA_PROPERTIES
-from classic.cluster import Cluster
+from harness.cluster import Cluster
 from differences import HERE, PAGE, Allowed, Observations, compare, fresh_page, parse, read_allowed, unparse
 from servers import ApacheWithProxy, Server, prepare_apache, start_tidemq
 

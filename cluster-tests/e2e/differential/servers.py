@@ -8,7 +8,7 @@ from pathlib import Path
 
 from classic import wire
 from classic.apache import WAIT_SECONDS, Apache
-from classic.cluster import Cluster
+from harness.cluster import Cluster
 
 BROKER = "broker-a"
 APACHE_SETTINGS = {"autoCreateTopicEnable": "true", "enablePropertyFilter": "true", "recallMessageEnable": "true",

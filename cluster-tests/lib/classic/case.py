@@ -1,41 +1,20 @@
-"""What the test cases of classic clients share: their topics, clients and messages, and the comparison of what has arrived.
-
-A case is a function that takes a Case and raises an exception if it fails. The first line of its docstring is the name of its check.
-"""
+"""What the test cases of classic clients share: their topics, clients and messages, and the comparison of what has arrived."""
 import collections
 import contextlib
 import itertools
 import re
-import shutil
-import signal
-import sys
-import tempfile
 import threading
 import time
-import traceback
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-from check import check, results, summarize
+from harness.wait import WAIT_SECONDS, wait_until
 
 from classic import wire
-from classic.agent import Agent
-from classic.apache import Apache
-from classic.cluster import Cluster
 
-WAIT_SECONDS = 90  # This only ends a case that has failed. It is longer than the slowest timers of the clients.
 QUIET_SECONDS = 1.5  # A case looks this long for messages that should not arrive.
 QUEUES = 4
 JAVA_SETTINGS = {"HeartbeatBrokerInterval": 3000, "PersistConsumerOffsetInterval": 1000, "VipChannelEnabled": "false"}
 SYSTEM_PROPERTY = re.compile(r"[A-Z0-9_]+|__\w+")
-
-
-def wait_until(condition, describe, seconds=WAIT_SECONDS):
-    """`describe` is the text of the failure, or a function that returns it."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out: {describe() if callable(describe) else describe}"
-        time.sleep(0.2)
 
 
 def content(message):
@@ -147,9 +126,9 @@ class Client:
 
 
 class Case:
-    """Its name is also that of its topic and of its consumer group."""
+    """Its name is also that of its topic and of its consumer group. Only the cases of a script have a `run` (script.py)."""
 
-    def __init__(self, run, cluster, agent, name):
+    def __init__(self, cluster, agent, name, run=None):
         self.run, self.cluster, self.agent = run, cluster, agent
         self.name = f"{name}-{agent.client}".replace(".", "").replace("_", "-")
         self.numbers, self.clients = itertools.count(), []
@@ -187,6 +166,10 @@ class Case:
 
     def consumer(self, kind="push", **fields):
         return self.start(kind, **{"topic": self.name, "expression": "*", **fields})
+
+    def stop_clients(self):
+        for client in self.clients:
+            client.stop()
 
     def wait_for_commits(self, group=None):
         """Waits until the group has committed the end of each queue."""
@@ -237,86 +220,3 @@ class Traffic(contextlib.AbstractContextManager):
     def __exit__(self, *_):
         self.stopping.set()
         self.sending.result()
-
-
-class Run:
-    """Owns the clusters and agents of a test script, and runs its cases. The arguments come from run_classic_test of classic.sh."""
-
-    def __init__(self, length, port_bases, clients, *selected):
-        self.folder = Path(tempfile.mkdtemp(prefix="tidemq-classic-"))
-        self.is_full, self.port_bases, self.clients = length == "full", [int(base) for base in port_bases.split()], clients.split()
-        self.selected, self.numbers, self.clusters, self.agents = selected, itertools.count(1), [], []
-
-    def new_cluster(self):
-        cluster = Cluster(self.folder / f"cluster-{next(self.numbers)}", self.port_bases.pop(0))
-        self.clusters.append(cluster)
-        return cluster
-
-    def new_agent(self, client, *java_properties, java_flags=()):
-        agent = Agent(client, self.folder / f"{client}-{next(self.numbers)}", java_properties, java_flags)
-        self.agents.append(agent)
-        return agent
-
-    def new_apache(self, **options):
-        """Prepares Apache RocketMQ for a script that has called run_mirror_test. The options are those of Apache.create()."""
-        apache = Apache.create(self.folder / f"apache-{next(self.numbers)}", self.port_bases.pop(), self.clients[0], **options)
-        self.agents.append(apache)
-        return apache
-
-    def stop(self):
-        while self.agents:
-            self.agents.pop().kill()
-        while self.clusters:
-            self.clusters[-1].stop()
-            self.port_bases.append(self.clusters.pop().port_base)
-
-    def check(self, function, cluster, agent):
-        if self.selected and function.__name__ not in self.selected or not getattr(function, "applies_to", bool)(agent):
-            return
-        name = f"{agent.client}: {function.__name__}: {function.__doc__.splitlines()[0]}"
-        try:
-            case = Case(self, cluster, agent, function.__name__)
-            function(case)
-            for client in case.clients:
-                client.stop()
-        except Exception as error:
-            frames = traceback.extract_tb(error.__traceback__)
-            lines = [str(frame.lineno) for frame in frames if frame.filename == function.__code__.co_filename]
-            check(False, name, f"line {', '.join(lines)}: {type(error).__name__}: {' '.join(str(error).split())[:1200]}")
-        else:
-            check(True, name)
-
-    def check_all(self, cases, pause=0.1):
-        """Runs (function, cluster, agent) triples at the same time. The pause spreads their starts, which need most of the CPU time."""
-        threads = [threading.Thread(target=self.check, args=case, daemon=True) for case in cases]
-        for thread in threads:
-            thread.start()
-            thread.join(pause)
-        for thread in threads:
-            thread.join()
-
-
-def only(applies_to):
-    """Marks a case that needs a feature which not every client has."""
-    def mark(function):
-        function.applies_to = applies_to
-        return function
-    return mark
-
-
-def run_script(main):
-    """Calls main(run), stops everything that it has started, and exits."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    run = Run(*sys.argv[1:])
-    try:
-        main(run)
-    except Exception:
-        check(False, "the script runs to its end", traceback.format_exc())
-    finally:
-        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # A second signal must not interrupt the cleaning.
-        run.stop()
-    if all(results):
-        shutil.rmtree(run.folder)
-    else:
-        print(f"logs are kept in {run.folder}")
-    sys.exit(summarize())

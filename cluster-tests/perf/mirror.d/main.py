@@ -4,9 +4,9 @@ import statistics
 import time
 
 from check import check
-from classic.case import run_script
-from classic.cluster import TIDECTL
 from classic.mirror import MEMORY_BYTES_MAX, Mirror
+from classic.script import run_script
+from harness.cluster import TIDECTL
 
 BODY_BYTES, QUEUES = 1024, 16
 # The other tests make the JVMs start quickly. Here they must run quickly, or the mirror would have an easy comparison.

@@ -28,13 +28,11 @@ In the transcript, `|` begins a line of standard output, and `!` a line of stand
 line that begins with `{}`, but only if the line gives back the same bytes.
 """
 import contextlib
-import fcntl
 import hashlib
 import json
 import os
 import re
 import shlex
-import socket
 import subprocess
 import tempfile
 import threading
@@ -46,6 +44,7 @@ from pathlib import Path
 import bucket
 import masks
 import wire
+from harness.ports import Ports
 
 CALLERS = ("operator", "admin", "limited")  # The last two are users that the cases create.
 WAIT_SECONDS = 120
@@ -68,32 +67,6 @@ def expand(line: str) -> Iterator[str]:
         return
     for choice in match[1].split("|"):
         yield from expand(line[:match.start()] + choice + line[match.end():])
-
-
-def is_free(port: int) -> bool:
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-    return True
-
-
-def take_ports(stack: contextlib.ExitStack) -> int:
-    """Returns the first port of a cluster. It uses the locks of take_ports in cluster-tests/lib/lib.sh."""
-    first, last = map(int, os.environ.get("TIDE_PORTS", "18000-27999").split("-"))
-    locks = Path(os.environ.get("TIDE_E2E_CACHE", "/var/tmp/tidemq-e2e")) / "ports"
-    locks.mkdir(parents=True, exist_ok=True)
-    for base in (block + slot for block in range(first, last - 998, 1000) for slot in range(0, 100, 10)):
-        lock = (locks / str(base)).open("w")
-        with contextlib.suppress(BlockingIOError):
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            if all(is_free(base + node + port) for node in range(0, 1000, 100) for port in range(10)):
-                stack.enter_context(lock)
-                return base
-        lock.close()
-    raise Stopped(f"no free ports from {first} to {last}")
 
 
 def folded(text: str) -> str | None:
@@ -194,7 +167,7 @@ class Session(contextlib.ExitStack):
             raise Stopped(str(answer))
 
     def ports(self, name: str) -> None:
-        base = take_ports(self)
+        base = self.enter_context(contextlib.closing(Ports())).base
         self.variables |= {f"{name}_port{index}": str(base + index) for index in range(10)}
         self.variables |= {f"{name}_port{node + index}": str(base + node + index) for node in (100, 200, 300) for index in range(8)}
         self.callback(self.run, "dev", "down", "--dir", name)

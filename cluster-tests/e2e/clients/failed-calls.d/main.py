@@ -6,7 +6,9 @@ import time
 
 from application.agent import Agent
 from classic import wire
-from classic.case import WAIT_SECONDS, Case, Run, expect, run_script, wait_until
+from classic.case import Case, expect
+from classic.script import Run, run_script
+from harness.wait import WAIT_SECONDS, wait_until
 
 PYTHON_THREADS = 20  # A push consumer has this many threads for all its topics.
 GO_DIAL_SECONDS = 5

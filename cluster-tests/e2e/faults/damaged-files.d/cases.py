@@ -38,7 +38,7 @@ PAGE = 4096
 UNPRIVILEGED = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
-# node, file, kinds of damage (* marks those for CI), outcomes that are right ("serves", "loss", or a key of REMEDIES).
+# node, file, kinds of damage (* marks those of the short form), outcomes that are right ("serves", "loss", or a key of REMEDIES).
 # "." is the whole directory. FIRST, MIDDLE and LAST are volumes that hold commits, and SPARE is one that holds none.
 Table = list[tuple[str, str, str, str]]
 

@@ -9,9 +9,10 @@ import traceback
 from check import check
 from classic import wire
 from classic.apache import MIN_OFFSET
-from classic.case import run_script, wait_until
-from classic.cluster import TIDECTL
 from classic.mirror import Mirror
+from classic.script import run_script
+from harness.cluster import TIDECTL
+from harness.wait import wait_until
 
 FAILED, USAGE, UNREACHABLE, CONFLICT, DENIED, PROBLEM = 1, 2, 3, 5, 6, 9
 VERBS = (["plan"], ["run", "--until-caught-up"], ["status"])

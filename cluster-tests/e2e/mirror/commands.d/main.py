@@ -6,9 +6,10 @@ import time
 from check import check
 from classic import wire
 from classic.apache import CREATE_TOPIC, parse
-from classic.case import run_script, wait_until
-from classic.cluster import TIDECTL
 from classic.mirror import Mirror
+from classic.script import run_script
+from harness.cluster import TIDECTL
+from harness.wait import wait_until
 
 ALL_TOPICS, LOCK, ALL_OFFSETS, ALL_GROUPS, POP = 21, 41, 43, 201, 200050
 UNREACHABLE, CONFLICT = 3, 5

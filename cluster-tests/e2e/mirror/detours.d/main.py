@@ -2,9 +2,11 @@
 import time
 
 from classic import wire
-from classic.case import QUEUES, expect, run_script, wait_until
-from classic.cluster import TIDECTL
+from classic.case import QUEUES, expect
 from classic.mirror import Mirror
+from classic.script import run_script
+from harness.cluster import TIDECTL
+from harness.wait import wait_until
 
 FROM_FIRST = {"ConsumeFromWhere": "CONSUME_FROM_FIRST_OFFSET"}  # A lost offset then shows as repeated messages.
 BROADCASTING = {"MessageModel": "BROADCASTING", **FROM_FIRST}

@@ -7,9 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 from check import check
 from classic import wire
-from classic.case import run_script, wait_until
-from classic.cluster import TIDECTL
 from classic.mirror import Mirror
+from classic.script import run_script
+from harness.cluster import TIDECTL
+from harness.wait import wait_until
 
 POP, PREPARED, COMMIT, PROBLEM = 200050, 4, 8, 9
 LEVELS = ["1s"] * 18 + ["1d", "1d"]

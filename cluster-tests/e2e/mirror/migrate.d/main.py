@@ -14,9 +14,10 @@ import judge
 import network
 from check import check
 from classic.apache import parse
-from classic.case import run_script, wait_until
-from classic.cluster import TIDECTL
 from classic.mirror import MEMORY_BYTES_MAX, Mirror
+from classic.script import run_script
+from harness.cluster import TIDECTL
+from harness.wait import wait_until
 
 PAGE = Path(__file__).resolve().parents[4] / "docs/operating/migrating.md"
 KEYS = {"accessKey": "shop_app", "secretKey": "secret-of-the-shop"}

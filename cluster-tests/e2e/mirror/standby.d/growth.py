@@ -2,8 +2,8 @@
 import time
 
 from applications import DEAD_LETTER, Mailer, Shop
-from classic.case import wait_until
 from classic.mirror import Mirror
+from harness.wait import wait_until
 from regions import (
     Regions,
     as_client,

@@ -3,7 +3,8 @@ import json
 import time
 
 from check import check
-from classic.case import run_script, wait_until
+from classic.script import run_script
+from harness.wait import wait_until
 from growth import GrowthStory
 from regions import (
     QUEUES,

@@ -12,9 +12,9 @@ import time
 import urllib.request
 
 from classic import wire
-from classic.case import wait_until
-from classic.cluster import TIDECTL
 from classic.mirror import Mirror
+from harness.cluster import TIDECTL
+from harness.wait import wait_until
 from link import Link
 
 PAGE = (TIDECTL.parents[2] / "docs/operating/standby.md").read_text()

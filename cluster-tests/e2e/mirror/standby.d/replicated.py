@@ -7,8 +7,9 @@ import time
 
 from applications import DEAD_LETTER, LATER, SOON, Mailer, Shop
 from classic import wire
-from classic.case import Case, wait_until
+from classic.case import Case
 from classic.mirror import Mirror
+from harness.wait import wait_until
 from regions import (
     Regions,
     as_client,
@@ -258,7 +259,7 @@ class ReplicatedStory:
         assert {self.mailer.failed.get(body) for body in owed} >= {DEAD_LETTER, SOON, LATER}
         west.run("message", "dlq", "resend", "mailer", "--all")
         west.keys = self.keys
-        consumer = Case(self.run, west, self.run.new_agent("go"), "standby").consumer(group="mailer", topic="orders")
+        consumer = Case(west, self.run.new_agent("go"), "standby").consumer(group="mailer", topic="orders")
 
         def arrived():
             return {message["body"].decode() for message in consumer.messages()}

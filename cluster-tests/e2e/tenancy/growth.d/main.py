@@ -5,8 +5,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from classic import wire
-from classic.case import QUEUES, Traffic, assert_in_order, assert_same, expect, expect_at_least_once, only, run_script, wait_until
-from classic.cluster import TIDECTL
+from classic.case import QUEUES, Traffic, assert_in_order, assert_same, expect, expect_at_least_once
+from classic.script import only, run_script
+from harness.cluster import TIDECTL
+from harness.wait import wait_until
 
 QUICK_ROUTES = {"PollNameServerInterval": 500}
 RATE, LOAD_SECONDS = 2000, 150

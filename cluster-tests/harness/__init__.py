@@ -1,0 +1,1 @@
+"""What all tests with real processes share. cluster-tests/README.md shows how to write such a test."""
