@@ -22,7 +22,7 @@ from classic_load import Classic
 from cluster import Cluster, Shape
 from cold_storage import Bucket
 from faults import JAVA_AFTER_RESETS, Fault, kill
-from lab import Failure, until
+from lab import Failure, run, until
 from loads import BUILT, CHURN, CLASSIC, ROOT, Generator, Official, Operators, Servers, background
 from verdicts import ANY_NODE_S, GENERATOR, OFFICIAL_S, SHARD_LANE, Health, Says, Send, longest_gap, unreported_stalls
 
@@ -101,7 +101,8 @@ class Trial:
         self.cleanup = contextlib.ExitStack()
         self.churn: Churn | None = None
         self.churn_histories: dict[str, History] = {}
-        if scenario.starts_old and options.old_bin:  # with versions before 0.16, classic consumers can lose messages in a fault
+        self.first_version = tuple(map(int, run(programs / "tidectl", "version").split()[1].split(".")))
+        if self.first_version < (0, 16):  # with these versions, classic consumers can lose messages in a fault
             self.languages = [name for name in self.languages if name not in CLASSIC]
         self.clients = (GENERATOR, *self.languages)
         self.tolerated = r"upgrade\..*" if scenario.starts_old else ""  # findings that may remain after a heal
@@ -336,7 +337,7 @@ class Trial:
             for path in paths if self.windows and not self.scenario.is_calm else []:
                 allow_hidden_attempts(path, self.windows[0].start)
             # Versions before 0.13 deliver overdue messages in any order.
-            flags = ["--any-delay-order"] if self.scenario.starts_old and self.options.old_bin else []
+            flags = ["--any-delay-order"] if self.first_version < (0, 13) else []
             results = [check_history(path, *flags, *["--proof", "100"] * (name == GENERATOR)) for path in paths]
             said = "".join(done.stdout + done.stderr for done in results)
             for clause, count in re.findall(r"^broken (C\d+) (\d+)", said, re.MULTILINE):
