@@ -44,6 +44,18 @@ evidence_excerpt() {
     fi | tr -d '\0'
 }
 
+# goal NAME COMMAND...    Checks a figure of speed or size. With TIDE_GOALS=list, as in `tools/test bench`, a miss is only printed.
+goal() {
+    if [ "${TIDE_GOALS:-}" != list ]; then
+        check "$@"
+    elif "${@:2}"; then
+        check "$1" 0
+    else
+        echo "goal missed - $1"
+        passed=$((passed + 1)) # The figure has been measured, which may be all that the script does.
+    fi
+}
+
 # Like `check`, but ends the script if the check fails. Use it for a step on which the later checks depend.
 must() { check "$@" || { summarize; exit 1; }; }
 

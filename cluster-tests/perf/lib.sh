@@ -6,7 +6,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 need_programs tidebench
 judge=false
 
-at_most() { if $judge; then check "$1, at most $3" test "$2" -le "$3"; else echo "# $1"; fi; } # text figure limit
+at_most() { if $judge; then goal "$1, at most $3" test "$2" -le "$3"; else echo "# $1"; fi; } # text figure limit
 now_ms() { date +%s%3N; }
 median_of() { printf '%s\n' "$@" | sort -n | sed -n "$(($# / 2 + 1))p"; }
 node_pids() { grep -oE '"pid": *[0-9]+' "${dir:?}/cluster.json" | grep -oE '[0-9]+' | paste -sd,; }

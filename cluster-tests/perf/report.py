@@ -3,6 +3,12 @@
 import json
 import statistics
 import sys
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).resolve().parent.parent / "lib"))
+from check import results  # noqa: E402
+from regression import check_no_regression  # noqa: E402
 
 rows = [json.loads(line) for line in open(sys.argv[1], encoding="utf-8") if line.strip()]
 peers = ["tidemq", "tidemq-one", "tidemq-single", "nats", "nats-sync", "apache"]
@@ -86,11 +92,13 @@ def beside_before(row, ours, theirs):
         each = [share([now], [then]) for now in ours for then in theirs if now["round"] == then["round"]]
         each = [value for value in each if value is not None]
         cells.append(f"{ratio:.2f} ({min(each):.2f} to {max(each):.2f})" if ratio is not None and each else "none")
+        compared[f"{row}: {name}"] = each
         if ratio is None or ratio < 0.95:
             low.append(name)
     print(f"| {row} | " + " | ".join(cells) + f" | {'no: ' + ', '.join(low) if low else 'yes'} |")
 
 
+compared = {}
 if any(key[0] == "before" for key in loads):
     print("\nToday beside the earlier build: ratios of medians, 1.10 is 10 % better (latency: before / today)\n")
     print("| connections x in flight | messages/s | messages per CPU-second | p50 | each at least 0.95 |\n|---|---|---|---|---|")
@@ -169,3 +177,6 @@ for row in rows:
     for field, text in (("idleRssKiB", "idle"), ("loadedRssKiB", "after the load")):
         if field in row:
             print(f"resident KiB, {text}: " + ", ".join(f"{k} {v}" for k, v in row[field].items()))
+for name, ratios in compared.items():
+    check_no_regression(name, ratios)
+sys.exit(0 if all(results) else 1)
