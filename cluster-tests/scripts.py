@@ -52,7 +52,7 @@ e2e("clients/proxies", full="node")
 
 e2e("classic/examples", name="classic-examples", full="full")
 e2e("classic/integrations", "slow", "classic-integrations")
-e2e("differential/run", "brief", "differential")
+e2e("differential/run", "merge brief", "differential", merge="one")
 e2e("differential/run live", "slow", "differential-live")
 
 e2e("messages/delay", "merge")
@@ -152,7 +152,8 @@ add("e2e hosts", "hosts/five life build-next", "slow alone", "hosts-life", build
 for page in ("repair", "restore", "zones"):
     add("e2e hosts", f"hosts/{page}", "slow alone", f"hosts-{page}")
 
-add("chaos", "chaos/run", "brief alone", "chaos", merge="--short", subject="--old-bin @previous")
+add("chaos", "chaos/run --short", "brief", "chaos")
+add("chaos", "chaos/run --old-bin @previous", "brief alone", "chaos-all")
 add("chaos", "chaos/run kill --clients none --pace 0.5", "merge brief", "chaos-kill")
 for part in range(1, 9):
     add("chaos", f"chaos/run --old-bin @previous --part {part}", "slow alone", f"chaos-part-{part}")

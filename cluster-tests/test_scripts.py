@@ -49,9 +49,8 @@ def programs_of(release, log):
 @pytest.mark.parametrize("script", map(parameter, SCRIPTS))
 def test_script(script, log, request):
     length = "full" if "bench" in script.runs else request.config.option.length
-    flags = request.config.option.script_flags
-    path, *words = [*script.command.split(), *script.forms.get("subject" if flags else length, "").split()]
-    words = [programs_of(word[1:], log) if word.startswith("@") else word for word in words] + flags
+    path, *words = [*script.command.split(), *script.forms.get(length, "").split()]
+    words = [programs_of(word[1:], log) if word.startswith("@") else word for word in words] + request.config.option.script_flags
     environment = {**SIZES[length], **os.environ, **({"TIDE_GATES": "1"} if length == "full" else {})}
     environment |= {"TIDE_GOALS": "list"} if "bench" in script.runs else {}
     status, _ = run(log, os.path.normpath(HERE / path), *words, environment=environment)

@@ -12,24 +12,38 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 CLONE_NEWNS, MS_REC, MS_SLAVE = 0x20000, 0x4000, 0x80000
 STOPS = {signal.SIGTERM, signal.SIGINT, signal.SIGHUP}
-COMMAND_GRACE_S = 10  # An interrupted script stops its cluster itself.
-OTHERS_GRACE_S = 3  # The fault test thaws file systems and removes control groups.
+COMMAND_GRACE_S = 30  # An interrupted script stops its cluster or its containers itself.
+OTHERS_GRACE_S = 8  # The fault test leaves a process that thaws file systems and removes control groups.
 
 
-def descendants() -> list[int]:
+def is_keeper(pid: int) -> bool:
+    with contextlib.suppress(OSError):
+        return any(word.endswith(b"harness/keeper.py") for word in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[:4])
+    return False
+
+
+def descendants(stops_at: Callable[[int], bool] = lambda _: False) -> list[int]:
     children: dict[int, list[int]] = {}
     for path in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError, IndexError):
             children.setdefault(int((path / "stat").read_bytes().rsplit(b")", 1)[1].split()[1]), []).append(int(path.name))
     found = list(children.get(os.getpid(), []))
     for pid in found:
-        found += children.get(pid, [])
+        found += [] if stops_at(pid) else children.get(pid, [])
     return found
+
+
+def send(pids: list[int], *numbers: int) -> None:
+    for pid in pids:
+        for number in numbers:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
 
 
 class Keeper:
@@ -49,22 +63,19 @@ class Keeper:
     def is_running(self) -> bool:
         return self.reap() and self.command.returncode is None
 
-    def send(self, *numbers: int) -> None:
-        for pid in descendants():
-            for number in numbers:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, number)
-
     def end_all(self) -> None:
+        """A keeper below this one gets the time that it needs. A second SIGTERM would interrupt its script's cleaning."""
         if not self.reap():
             return
-        self.send(signal.SIGTERM, signal.SIGCONT)
-        for is_waiting, seconds in ((self.is_running, COMMAND_GRACE_S), (self.reap, OTHERS_GRACE_S)):
+        send(descendants(is_keeper), signal.SIGTERM, signal.SIGCONT)
+        for is_waiting, seconds in ((self.is_running, COMMAND_GRACE_S),
+                                    (lambda: self.reap() and any(map(is_keeper, descendants())), COMMAND_GRACE_S + OTHERS_GRACE_S + 5),
+                                    (self.reap, OTHERS_GRACE_S)):
             deadline = time.monotonic() + seconds
             while is_waiting() and time.monotonic() < deadline:
-                time.sleep(0.05)
+                time.sleep(0.1)
         while self.reap():
-            self.send(signal.SIGKILL)
+            send(descendants(), signal.SIGKILL)
             time.sleep(0.05)
 
 

@@ -41,7 +41,8 @@ def say(kind: str, **fields: object) -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     for item in items:
         if item.originalname == "test_script" and (config.option.length == "full" or any(map(item.get_closest_marker, ("alone", "slow")))):
-            item.add_marker(pytest.mark.timeout(LONG_SECONDS))
+            # The whole fault test takes longer than a job, and limits each of its scenarios itself.
+            item.add_marker(pytest.mark.timeout(0 if name_of(item) == "chaos-all" else LONG_SECONDS))
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

@@ -6,6 +6,7 @@ ten consecutive hundreds. No node uses the last two of each ten.
 A block is reserved by a lock on one byte of a shared file. The lock belongs to the open file, so it lasts until every process that has
 inherited the descriptor has ended. A shell script opens the file itself and runs `ports.py DESCRIPTOR`, which prints the first port.
 """
+import contextlib
 import fcntl
 import os
 import struct
@@ -37,6 +38,8 @@ def set_lock(descriptor: int, base: int, kind: int) -> bool:
 
 def reserve(descriptor: int) -> int:
     """Returns the first port of a block that no test has reserved, and in which no other program listens."""
+    with contextlib.suppress(PermissionError):  # The file's owner lets other users share it.
+        os.fchmod(descriptor, 0o666)
     wanted = os.environ.get("TIDE_PORTS", "18000-27999")
     first, last = map(int, wanted.split("-"))
     for base in (thousand + ten for thousand in range(first, last - 998, 1000) for ten in range(0, 100, 10)):

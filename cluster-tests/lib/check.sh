@@ -46,13 +46,13 @@ evidence_excerpt() {
 
 # goal NAME COMMAND...    Checks a figure of speed or size. With TIDE_GOALS=list, as in `tools/test bench`, a miss is only printed.
 goal() {
-    if [ "${TIDE_GOALS:-}" != list ]; then
-        check "$@"
-    elif "${@:2}"; then
-        check "$1" 0
-    else
+    local status=0
+    "${@:2}" || status=$?
+    if [ "${TIDE_GOALS:-}" = list ] && [ $status = 1 ]; then # `test` has the status 2 if a figure is missing.
         echo "goal missed - $1"
         passed=$((passed + 1)) # The figure has been measured, which may be all that the script does.
+    else
+        check "$1" $status
     fi
 }
 

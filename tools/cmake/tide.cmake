@@ -170,14 +170,14 @@ function(tide_test name)
     endif()
 endfunction()
 
-# tide_bench(name SOURCES bench/bench_a.c [USES ...]): run with --smoke in CI so that it does not rot.
+# tide_bench(name SOURCES bench/bench_a.c [USES ...]): its test runs it with --smoke, so that it keeps working.
 function(tide_bench name)
     cmake_parse_arguments(A "" "" "SOURCES;USES" ${ARGN})
     add_executable(${name} ${A_SOURCES})
     target_link_libraries(${name} PRIVATE tide_flags ${A_USES})
     if(TIDE_PRESET_TESTS STREQUAL "dev")
         add_test(NAME ${name} COMMAND ${name} --smoke)
-        set_tests_properties(${name} PROPERTIES LABELS "unit;short;merge" TIMEOUT 120)
+        set_tests_properties(${name} PROPERTIES LABELS "unit;${runs_of_unit}" TIMEOUT 120)
     endif()
 endfunction()
 

@@ -58,7 +58,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--before")
     at = int(arguments[:2] == ["nightly", "chaos"]) + 1
     has_flags = arguments[at - 1:at] == ["chaos"] and arguments[at:at + 1] != [] and arguments[at].startswith("-")
-    options = parser.parse_intermixed_args([*arguments[:at - 1], "script", "chaos"] if has_flags else arguments)
+    options = parser.parse_intermixed_args([*arguments[:at - 1], "chaos-all"] if has_flags or arguments == ["chaos"] else arguments)
     options.script_flags = arguments[at:] if has_flags else []
 
     words = ["full", *options.words[1:]] if options.words[:1] == ["nightly"] else options.words
@@ -155,8 +155,9 @@ def run_tests(options: argparse.Namespace) -> int:
     deadline = None if options.minutes is None else began + options.minutes * 60
     Execution(results, options.length, deadline, bool(options.shuffle), options.script_flags).run(due)
 
-    if options.run == "bench":
-        write_figures([test for test in everything if record and test.name in record.read() and record.read()[test.name].count])
+    if record and options.run == "bench":
+        measured = {result.name for result in record.read().values() if result.commit == results.commit}
+        write_figures([test for test in everything if test.name in measured])
     for summary in results.summaries:
         say(summary)
     passed, failed = totals([*passed_before.values(), *results.ended.values()])

@@ -64,7 +64,7 @@ def stop_all() -> None:
         process.terminate()
     for process in left:
         with contextlib.suppress(subprocess.TimeoutExpired):  # The kernel may block a process, for example in a hung mount.
-            process.wait(60)
+            process.wait(120)
 
 
 def say(text: str) -> None:

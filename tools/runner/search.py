@@ -20,6 +20,7 @@ from processes import CORES, LOGS, ROOT, Failure, Program, Stopped, say, shown
 TREES = {"dev": "build", "asan": "build-clang", "bugs": "build-bugs"}
 SANITIZED = f"LSAN_OPTIONS=suppressions={ROOT}/tools/lint/leaks.txt:print_suppressions=0 tools/cmake/sanitized"
 FUZZ_SECONDS = 10
+TIMED_OUT = 124  # the exit status of timeout(1)
 DRAWN_FAULTS = "TIDE_GATES=10 cluster-tests/chaos/run --old-bin $(cluster-tests/upgrade/release) --combinations 6 --seed {seed}"
 
 
@@ -32,14 +33,15 @@ class Target:
     command: str  # for the shell; {seed} stands for the seed
     advice: Callable[[int, str], list[str]]  # how to repeat and to keep a failure, from its seed and its output
     least_seconds: int = 0  # It does not start when less time is left.
+    limit_seconds: int = 300  # A run that takes longer hangs.
     seconds: float = 0
     runs: int = 0
     is_running: bool = False
     failures: list[str] = field(default_factory=list)
 
 
-def repeated(name: str, subject: str, weight: int, command: str, least_seconds: int = 0) -> Target:
-    return Target(name, subject, "dev", weight, command, lambda seed, _: [f"repeat: {command.format(seed=seed)}"], least_seconds)
+def repeated(name: str, subject: str, weight: int, command: str, *seconds: int) -> Target:
+    return Target(name, subject, "dev", weight, command, lambda seed, _: [f"repeat: {command.format(seed=seed)}"], *seconds)
 
 
 def campaign(row: str) -> Target:
@@ -71,7 +73,7 @@ def targets() -> Iterator[Target]:
     for line in (ROOT / TREES["asan"] / "fuzz-targets.txt").read_text().splitlines():
         name, corpus = line.split(" ", 1)
         yield fuzzer(name, Path(corpus))
-    yield repeated("chaos-drawn", "chaos", 20, DRAWN_FAULTS, least_seconds=180)
+    yield repeated("chaos-drawn", "chaos", 20, DRAWN_FAULTS, 180, 1800)
 
 
 class Search:
@@ -89,20 +91,29 @@ class Search:
             target.is_running, self.next_seed = True, self.next_seed + 1
             return target, self.next_seed - 1
 
+    def try_seed(self, target: Target, seed: int) -> None:
+        began = time.monotonic()
+        program = Program(["timeout", "--verbose", "--kill-after=60", target.limit_seconds,
+                           "bash", "-c", target.command.replace("{seed}", str(seed))])
+        try:
+            output = "\n".join(program)
+        except Stopped:
+            say(f"left out - {target.name}, seed {seed}, which had run for {time.monotonic() - began:.0f} s when the search ended")
+            raise
+        with self.lock:
+            target.seconds, target.runs, target.is_running = target.seconds + time.monotonic() - began, target.runs + 1, False
+        if program.status != 0 or re.search(r"^left out - ", output, re.M):
+            log = LOGS / f"search/{target.name}-{seed}.log"
+            log.write_text(output + "\n")
+            cause = f", which did not end within {target.limit_seconds} s" if program.status == TIMED_OUT else ""
+            target.failures.append("\n    ".join([f"failed: {target.name}, seed {seed}{cause}", f"log: {shown(log)}",
+                                                 *target.advice(seed, output)]))
+            say(target.failures[-1])
+
     def work(self) -> None:
         with contextlib.suppress(Stopped):
             while taken := self.take():
-                target, seed = taken
-                began, program = time.monotonic(), Program(["bash", "-c", target.command.replace("{seed}", str(seed))])
-                output = "\n".join(program)
-                with self.lock:
-                    target.seconds, target.runs, target.is_running = target.seconds + time.monotonic() - began, target.runs + 1, False
-                if program.status != 0 or re.search(r"^left out - ", output, re.M):
-                    log = LOGS / f"search/{target.name}-{seed}.log"
-                    log.write_text(output + "\n")
-                    target.failures.append("\n    ".join([f"failed: {target.name}, seed {seed}", f"log: {shown(log)}",
-                                                         *target.advice(seed, output)]))
-                    say(target.failures[-1])
+                self.try_seed(*taken)
 
 
 def choose(words: Sequence[str]) -> list[Target]:

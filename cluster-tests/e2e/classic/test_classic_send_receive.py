@@ -52,7 +52,8 @@ def name_servers_of_two_homes(case):
 
 # ---- Sends
 
-@pytest.mark.clients("4.9.8 5.5.1 go", slow="4.5.2", short="4.9.8", merge="4.9.8 5.5.1 go")
+# The Go client sends a duplicate after a fixed timeout of 3 s, so it must not run beside the builds of the merge check.
+@pytest.mark.clients("4.9.8 5.5.1 go", slow="4.5.2", short="4.9.8", merge="4.9.8 5.5.1 go", alone="go")
 def test_sync(case):
     """Synchronous sends arrive at the offsets that they report."""
     assert_same_places(*round_trip(case, number=100))

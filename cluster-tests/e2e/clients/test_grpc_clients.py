@@ -1,6 +1,6 @@
 """Each official gRPC client sends, receives and acknowledges. The scripts send-receive and message-types test everything else."""
 import pytest
-from harness.wait import wait_until
+from harness.wait import WAIT_SECONDS, wait_until
 
 COUNT = 20
 INVISIBLE_MS = 10000  # the shortest that a receive may ask for
@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.merge, pytest.mark.setup("clients")]
 def until_ok(application, *words):
     """A client gives up a call after 3 s, which a busy machine may take. An application then repeats the call."""
     answers = []
-    wait_until(lambda: answers.append(application.ask(*words)) or answers[-1].ok, lambda: f"{words}: {answers[-1].words}")
+    wait_until(lambda: answers.append(application.ask(*words, timeout=WAIT_SECONDS)) or answers[-1].ok, lambda: f"{words}: {answers[-1].words}")
     return answers[-1].words
 
 
@@ -31,7 +31,7 @@ def test_round_trip(cluster, new_application, language):
         for message in until_ok(application, "receive", "billing", "orders", 16, INVISIBLE_MS):
             body, message_id, receipt, *_ = message.split(",")
             received[message_id] = body
-            application.ask("ack", "billing", receipt)  # If this fails, the message returns.
+            application.ask("ack", "billing", receipt, timeout=WAIT_SECONDS)  # If this fails, the message returns.
         group = cluster.query("group", "show", "billing", "--lag")
         return received.keys() >= sent.keys() and group["lag"] == group["inflight"] == 0
 

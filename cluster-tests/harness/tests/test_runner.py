@@ -45,7 +45,10 @@ def test_selection(known, monkeypatch):
             ("nightly --only sim-.* sim", "sim-long/5000", "meta_sim_tests"),
             ("script upgrade", "upgrade", "outputs"),
             ("nightly script perf-size", "perf-size", "perf-start"),
-            ("chaos --seed 7", "chaos", "failover"),
+            ("chaos --seed 7", "chaos-all", "chaos failover"),
+            ("chaos", "chaos-all", "chaos failover"),
+            ("script chaos", "chaos", "chaos-all"),
+            ("merge unit", "meta_tests", "analyze"),
             ("bench", "perf-size ageing", "perf-smoke"),
             ("fsm_user/*", "meta_tests/fsm_user/*", "meta_tests"),
             ("cluster-tests/e2e/clients/test_grpc_clients.py", "grpc-clients/round_trip/go", "failover")):
@@ -120,6 +123,9 @@ def test_search_reports_a_failure(tmp_path, monkeypatch):
     target = search.repeated("planted", "sim", 1, "test {seed} != 13")
     search.Search([target], 10, 600).work()
     assert target.runs == 4 and "repeat: test 13 != 13" in target.failures[0]
+    hanging = search.repeated("hanging", "sim", 1, "sleep 600", 0, 1)
+    search.Search([hanging], 10, 600).work()
+    assert "seed 10, which did not end within 1 s" in hanging.failures[0]
 
 
 def test_regression():

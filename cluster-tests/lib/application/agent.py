@@ -84,7 +84,7 @@ class Agent:
             for answer in self.waiting.values():
                 answer.put(None)
 
-    def ask(self, *words):
+    def ask(self, *words, timeout=None):
         answer, t0 = queue.SimpleQueue(), now_us()
         with self.lock:
             if self.has_ended:
@@ -95,7 +95,7 @@ class Agent:
             self.process.stdin.write(" ".join([number, *map(str, words)]).encode() + b"\n")  # whole: shorter than PIPE_BUF
         except BrokenPipeError:
             answer.put(None)
-        said = answer.get()
+        said = answer.get(timeout=timeout)
         if said is None:
             raise Ended(f"its process ended with {self.process.wait()}: see {self.folder}")
         return Answer(said[0] == "ok", said[1:], t0, now_us())
