@@ -11,6 +11,7 @@ from classic.agent import Agent as ClassicAgent
 from classic.case import Case
 from harness import clients
 from harness.cluster import TIDECTL, Cluster
+from harness.plugin import option
 from harness.ports import Ports
 
 
@@ -21,7 +22,7 @@ def pytest_addoption(pluginmanager):
 @pytest.fixture
 def is_full(request):
     """Whether this is the full run, in which a test may take minutes."""
-    return request.config.option.length == "full"
+    return option(request.config, "length") == "full"
 
 
 @pytest.fixture

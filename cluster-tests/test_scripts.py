@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from harness.plugin import option
 from scripts import SCRIPTS
 
 HERE = Path(__file__).resolve().parent
@@ -48,9 +49,9 @@ def programs_of(release, log):
 
 @pytest.mark.parametrize("script", map(parameter, SCRIPTS))
 def test_script(script, log, request):
-    length = "full" if "bench" in script.runs else request.config.option.length
+    length = "full" if "bench" in script.runs else option(request.config, "length")
     path, *words = [*script.command.split(), *script.forms.get(length, "").split()]
-    words = [programs_of(word[1:], log) if word.startswith("@") else word for word in words] + request.config.option.script_flags
+    words = [programs_of(word[1:], log) if word.startswith("@") else word for word in words] + option(request.config, "script_flags")
     environment = {**SIZES[length], **os.environ, **({"TIDE_GATES": "1"} if length == "full" else {})}
     environment |= {"TIDE_GOALS": "list"} if "bench" in script.runs else {}
     status, _ = run(log, os.path.normpath(HERE / path), *words, environment=environment)

@@ -1,6 +1,12 @@
-"""Gives each test a name and a log, and connects pytest to tools/test, which reads the lines that begin with `@`."""
+"""Gives each test a name and a log, and connects pytest to tools/test, which reads the lines that begin with `@`.
+
+conftest.py imports this module before pytest does, which pytest accepts because of this word: PYTEST_DONT_REWRITE
+"""
+import collections
 import json
 import os
+import signal
+import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,16 +16,18 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 LOGS = Path(os.environ.get("TIDE_TEST_LOGS") or ROOT / "build/test-logs")
 RUN_MARKERS = ("short", "merge", "slow", "brief", "bench")
+DEFAULTS = {"length": "subject", "script_flags": []}
 TOO_LATE = "the deadline of the run has passed"
 LONG_SECONDS = 6600  # the timeout of a long test; pyproject.toml has that of the others
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--length", choices=("short", "merge", "subject", "full"), default="subject",
+    parser.addoption("--length", choices=("short", "merge", "subject", "full"), default=DEFAULTS["length"],
                      help="the run whose sizes and time limits apply; `full` needs an idle machine")
     parser.addoption("--describe", action="store_true", help="print a line of JSON for each collected test and each result")
     parser.addoption("--deadline", type=float, help="start no test after this Unix time")
-    parser.addoption("--script-flags", type=json.loads, default=[], help="further arguments of a script, as a JSON list")
+    parser.addoption("--script-flags", type=json.loads, default=DEFAULTS["script_flags"],
+                     help="further arguments of a script, as a JSON list")
 
 
 def name_of(item: pytest.Function) -> str:
@@ -27,7 +35,13 @@ def name_of(item: pytest.Function) -> str:
     parameters = [item.callspec.id] if hasattr(item, "callspec") else []
     if item.originalname == "test_script":
         return parameters[0]
-    return "/".join([item.path.stem.removeprefix("test_").replace("_", "-"), item.originalname.removeprefix("test_"), *parameters])
+    return "/".join([item.path.stem.removeprefix("test_").replace("_", "-"), *([item.cls.__name__] if item.cls else []),
+                     item.originalname.removeprefix("test_"), *parameters])
+
+
+def option(config: pytest.Config, name: str) -> object:
+    """Without a path on its command line, pytest 7.2 loads this plugin after it has read its options."""
+    return config.getoption(name, DEFAULTS.get(name))
 
 
 def arguments_of(item: pytest.Item, marker: str) -> list[str]:
@@ -39,14 +53,17 @@ def say(kind: str, **fields: object) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if repeated := [name for name, count in collections.Counter(map(name_of, items)).items() if count > 1]:
+        raise pytest.UsageError(f"Each of these names belongs to several tests: {' '.join(repeated)}")
+    is_full = option(config, "length") == "full"
     for item in items:
-        if item.originalname == "test_script" and (config.option.length == "full" or any(map(item.get_closest_marker, ("alone", "slow")))):
+        if item.originalname == "test_script" and (is_full or any(map(item.get_closest_marker, ("alone", "slow")))):
             # The whole fault test takes longer than a job, and limits each of its scenarios itself.
             item.add_marker(pytest.mark.timeout(0 if name_of(item) == "chaos-all" else LONG_SECONDS))
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    if not (session.config.option.describe and session.config.option.collectonly):
+    if not (option(session.config, "describe") and session.config.option.collectonly):
         return
     for item in session.items:
         markers = {mark.name for mark in item.iter_markers()}
@@ -59,7 +76,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 @pytest.fixture(autouse=True)
 def log(request: pytest.FixtureRequest) -> Path:
     """The test's log file. Its other logs belong in the folder with the same name."""
-    if time.time() > (request.config.option.deadline or float("inf")):
+    if time.time() > (option(request.config, "deadline") or float("inf")):
         pytest.skip(TOO_LATE)
     path = LOGS / f"{name_of(request.node)}.log"
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -97,5 +114,7 @@ class Results:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if config.option.describe and not hasattr(config, "workerinput"):
+    if threading.current_thread() is threading.main_thread():  # After SIGTERM, the fixtures must still stop their clusters.
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if option(config, "describe") and not hasattr(config, "workerinput"):
         config.pluginmanager.register(Results())

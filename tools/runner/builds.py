@@ -1,18 +1,37 @@
 """Installs tools, and configures and builds the presets of CMakePresets.json."""
+import contextlib
+import fcntl
 import functools
 import re
 import shutil
 import subprocess
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from processes import CORES, LOGS, ROOT, Failure, Program, say
 
 DEV = ROOT / "build"
+# For a subject: the group of tools/setup, and then the programs of that group without which its tests would fail obscurely.
+PROGRAMS = {"build": "build cmake ctest ninja gcc", "lint": "check clang-tidy shellcheck mypy", "cost": "check valgrind",
+            "model": "check spin", "asan": "check clang", "fuzz": "check clang", "e2e": "test curl jq node javac mvn",
+            "chaos": "clients go"}
 
 
-def set_up(groups: Iterable[str]) -> None:
+def set_up(groups: Iterable[str], subjects: Iterable[str] = ()) -> None:
+    """tools/setup cannot install every group on every system, and it does not look at the PATH. So this also checks the main programs."""
     if (wanted := sorted(set(groups))) and subprocess.run([ROOT / "tools/setup", *wanted], check=False).returncode != 0:
         raise Failure(f"Tools are missing. Run as root: tools/setup {' '.join(wanted)}")
+    for group, *programs in (PROGRAMS[subject].split() for subject in set(subjects) & PROGRAMS.keys()):
+        if missing := [program for program in programs if not shutil.which(program)]:
+            raise Failure(f"These programs are not on the PATH: {' '.join(missing)}. To install them, run as root: tools/setup {group}")
+
+
+@contextlib.contextmanager
+def exclusive(preset: str) -> Iterator[None]:
+    """Two runs in one checkout must not write a build tree at the same time."""
+    DEV.mkdir(exist_ok=True)
+    with open(DEV / f"{preset}.lock", "w", encoding="utf-8") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
 
 
 def environment() -> dict[str, str]:
@@ -23,18 +42,16 @@ def environment() -> dict[str, str]:
 
 @functools.cache
 def configure(preset: str) -> None:
-    Program(["cmake", "--preset", preset], environment()).output()
+    with exclusive(preset):
+        Program(["cmake", "--preset", preset], environment()).output()
 
 
 @functools.cache
 def configure_as_it_is(is_quick: bool) -> None:
     """Prepares `build` for tests that do not depend on optimization. A change of an existing tree's options would rebuild everything."""
-    if (DEV / "build.ninja").exists():
-        Program(["cmake", "-S", ROOT, "-B", DEV, "-DTIDE_TESTS=ON"]).output()
-    elif is_quick:
-        Program(["cmake", "--preset", "quick", "-B", DEV, "-DTIDE_TESTS=ON"], environment()).output()
-    else:
-        configure("dev")
+    options = ["-S", str(ROOT)] if (DEV / "build.ninja").exists() else ["--preset", "quick" if is_quick else "dev"]
+    with exclusive("dev"):
+        Program(["cmake", *options, "-B", DEV, "-DTIDE_TESTS=ON"], environment()).output()
 
 
 def build(preset: str) -> str:
@@ -44,7 +61,7 @@ def build(preset: str) -> str:
     program = Program(["cmake", "--build", "--preset", preset, "-j", CORES], {**environment(), "NINJA_STATUS": "[%p %e] "})
     complaints, shown_at = [], 0.0
     (LOGS / "build").mkdir(exist_ok=True)
-    with open(LOGS / f"build/{preset}.log", "w", encoding="utf-8") as log:
+    with exclusive(preset), open(LOGS / f"build/{preset}.log", "w", encoding="utf-8") as log:
         for line in program:
             log.write(line + "\n")
             if progress := re.match(r"\[ *(\d+)% ([\d.]+)\] ", line):

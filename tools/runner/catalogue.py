@@ -11,7 +11,7 @@ from pathlib import Path
 import builds
 from processes import Program
 
-PYTEST = [sys.executable, "-m", "pytest", "--describe", "-q"]
+PYTEST = [sys.executable, "-m", "pytest", "--describe", "-q", "-m", ""]
 OTHER_PRESETS = ("asan", "tsan", "bugs")  # those that have tests beside dev
 RUN_LABELS = {"short", "merge", "slow", "brief", "bench"}
 # The parts of the full run. A test belongs to the first job that matches it. .github/workflows/full.yml repeats the names.
@@ -24,7 +24,7 @@ JOBS = {
     "tenancy": "tenancy upgrade",
     "operations": "operations faults",
     "mirror": "mirror",
-    "hosts": "hosts",
+    "hosts": "e2e",  # and any new folder of cluster-tests/e2e
     "chaos-1": "chaos-part-[1-4]",
     "chaos-2": "chaos-part-[5-8] chaos-upgrade-oldest",
     "soak": "chaos",
@@ -58,7 +58,7 @@ class Test:
 
     def is_named(self, word: str) -> bool:
         """A word is a name, a pattern, the first parts of a name, or the beginning of pytest's id."""
-        return (fnmatch.fnmatchcase(self.name, word) or fnmatch.fnmatchcase(self.name, word.rstrip("/") + "/*")
+        return (self.name == word or fnmatch.fnmatchcase(self.name, word) or fnmatch.fnmatchcase(self.name, word.rstrip("/") + "/*")
                 or self.tool == "pytest" and (self.key == word or self.key.startswith((word + "::", word + "["))))
 
     def matches(self, word: str) -> bool:
@@ -107,25 +107,30 @@ def criterion_tests(programs: Sequence[Test]) -> Iterator[Test]:
                     yield replace(program, name=program.name.removesuffix(program.key) + pattern, pattern=pattern)
 
 
-def inside_programs(word: str, programs: Sequence[Test]) -> list[Test]:
-    """Returns the programs that have the Criterion tests of `suite/name`, which may be a pattern and may begin with `asan/`."""
+def inside_programs(word: str, tests: Sequence[Test]) -> list[Test]:
+    """Returns the programs that have the Criterion tests of `[asan/][PROGRAM/]SUITE[/NAME]`. The last two may be patterns."""
     prefix = "asan/" if word.startswith("asan/") else ""
-    found = {test.key: test for test in criterion_tests([test for test in programs if test.name == prefix + test.key])
-             if fnmatch.fnmatchcase(test.name, word) or fnmatch.fnmatchcase(word, test.name)}
-    return [replace(test, name=f"{prefix}{key}/{word.removeprefix(prefix)}", pattern=word.removeprefix(prefix))
-            for key, test in found.items()]
+    programs = [test for test in tests if test.name == prefix + test.key]
+    parts = word.removeprefix(prefix).split("/")
+    if len(parts) > 1 and (named := [test for test in programs if test.key == parts[0]]):
+        programs, parts = named, parts[1:]
+    pattern = "/".join(parts if len(parts) > 1 else [*parts, "*"])
+    found = {test.key: test for test in criterion_tests(programs)
+             if fnmatch.fnmatchcase(test.pattern, pattern) or fnmatch.fnmatchcase(pattern, test.pattern)}
+    return [replace(test, name=f"{prefix}{key}/{pattern}", pattern=pattern) for key, test in found.items()]
 
 
 def suggest(word: str, names: Iterable[str], run: str = "") -> str:
     known = sorted({"/".join(name.split("/")[:length]) for name in names for length in range(1, name.count("/") + 2)})
-    similar = difflib.get_close_matches(word, known, 5) + sorted((name for name in known if word and word in name), key=len)[:5]
-    return (f"Did you mean: {', '.join(dict.fromkeys(similar))}? " if similar else "") + f"`tools/test {run}--list` prints all names."
+    last = word.rsplit("/", 1)[-1]  # The word may be a script's path.
+    similar = difflib.get_close_matches(word, known, 5) + sorted((name for name in known if last and last in name), key=len)[:5]
+    return (f"Did you mean: {', '.join(dict.fromkeys(similar))}? " if similar else "") + f"`tools/test {run}--list` prints the names."
 
 
 def choose(word: str, tests: Sequence[Test], run: str, takes_subjects: bool) -> list[Test]:
     """If the run has none of the word's tests, the user gets them anyway."""
     matching = [test for test in tests if (test.matches(word) if takes_subjects else test.is_named(word))]
-    return [test for test in matching if test.is_in(run)] or matching or (inside_programs(word, tests) if "/" in word else [])
+    return [test for test in matching if test.is_in(run)] or matching or inside_programs(word, tests)
 
 
 def select(words: Sequence[str], tests: Sequence[Test], run: str, takes_subjects: bool) -> list[Test]:
@@ -135,4 +140,5 @@ def select(words: Sequence[str], tests: Sequence[Test], run: str, takes_subjects
     for word in (word for word in words if not chosen[word]):
         names = [name for test in [*tests, *criterion_tests(tests)] for name in (test.name, *test.subjects)]
         raise BadSelection(f"There is no test or subject {word!r}. {suggest(word, [*names, 'merge', 'full', 'search', 'bench'])}")
-    return list(dict.fromkeys(test for word in words for test in chosen[word]))
+    found = dict.fromkeys(test for word in words for test in chosen[word])
+    return [test for test in found if not any(test.name.startswith(f"{whole.name}/") for whole in found if whole.tool == "ctest")]

@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from typing import TextIO
 
 import builds
 from catalogue import OTHER_PRESETS, PYTEST, Test
@@ -50,10 +51,8 @@ class Execution:
                                  time.monotonic() - began, problem)
         return self.built[preset]
 
-    def end_ctest(self, test: Test, verdict: str, seconds: float, lines: list[str]) -> None:
-        text = re.sub(r"\033\[[0-9;]*m", "", "\n".join(lines))
-        log_of(test).parent.mkdir(parents=True, exist_ok=True)
-        log_of(test).write_text(text + "\n")
+    def end_ctest(self, test: Test, verdict: str, seconds: float) -> None:
+        text = log_of(test).read_text()
         counts = re.findall(r"Synthesis: Tested: (\d+)", text)
         complaints = [line for line in text.splitlines() if COMPLAINT.search(line)] or text.splitlines()[-30:]
         problem = "" if verdict == "Passed" else "\n".join([*complaints, f"ctest: {verdict.strip('*')}"])
@@ -65,12 +64,16 @@ class Execution:
         environment = SIZES.get((self.length, preset), {}) | builds.environment() | ({"CRITERION_TEST_PATTERN": pattern} if pattern else {})
         program = Program(["nice", "ctest", "--preset", preset, "-C", "full", "-V", "-j", CORES,
                            "-R", f"^({'|'.join(map(re.escape, due))})$", *["--schedule-random"] * self.is_shuffled], environment)
-        outputs: dict[str, list[str]] = {}
+        logs: dict[str, TextIO] = {}  # by ctest's numbers of the running tests
         for line in program:
-            if output := re.match(r"(\d+): (.*)", line):
-                outputs.setdefault(output[1], []).append(output[2])
-            elif (end := CTEST_END.match(line)) and end[2] in due:
-                self.end_ctest(due.pop(end[2]), end[3], float(end[4]), outputs.pop(end[1], []))
+            if (output := re.match(r"(\d+): (.*)", line)) and output[1] in logs:
+                print(re.sub(r"\033\[[0-9;]*m", "", output[2]), file=logs[output[1]], flush=True)
+            elif (start := re.fullmatch(r" *Start +(\d+): (\S+)", line)) and start[2] in due:
+                log_of(due[start[2]]).parent.mkdir(parents=True, exist_ok=True)
+                logs[start[1]] = log_of(due[start[2]]).open("w")
+            elif (end := CTEST_END.match(line)) and end[1] in logs:
+                logs.pop(end[1]).close()
+                self.end_ctest(due.pop(end[2]), end[3], float(end[4]))
         for test in due.values():
             self.results.add(test, 0, f"ctest ended with the status {program.status}, and without a result for this test.")
 

@@ -3,6 +3,7 @@ import argparse
 import os
 import random
 import re
+import shlex
 import shutil
 import signal
 import sys
@@ -56,8 +57,9 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--seed", type=whole_number)
     parser.add_argument("--only", type=regular_expression)
     parser.add_argument("--before")
-    at = int(arguments[:2] == ["nightly", "chaos"]) + 1
+    at = 2 if arguments[:2] in (["nightly", "chaos"], ["full", "chaos"]) else 1
     has_flags = arguments[at - 1:at] == ["chaos"] and arguments[at:at + 1] != [] and arguments[at].startswith("-")
+    has_flags &= arguments[:1] != ["full"] or arguments[at:at + 1] == ["--seed"]  # The other flags of `full` are its own.
     options = parser.parse_intermixed_args([*arguments[:at - 1], "chaos-all"] if has_flags or arguments == ["chaos"] else arguments)
     options.script_flags = arguments[at:] if has_flags else []
 
@@ -81,8 +83,8 @@ def parse(arguments: list[str]) -> argparse.Namespace:
 
 def known_tests(options: argparse.Namespace) -> list[Test]:
     """A run that needs neither clang nor the linters must not install them, so the other presets are read only when needed."""
+    builds.set_up(["check"] if options.length in ("merge", "full") else [], ["build"])
     if options.length in ("merge", "full"):
-        builds.set_up(["check"])
         builds.configure("dev")
     else:
         builds.configure_as_it_is(is_quick=options.run == "short")
@@ -111,7 +113,7 @@ def print_list(tests: Sequence[Test], has_overview: bool) -> None:
     say(f"{'test':58} {'subjects':16} {'job':11} runs")
     for test in tests:
         runs = [run for run in ("short", "merge", "full", "bench") if test.is_in(run)]
-        say(f"{test.name:58} {' '.join(test.subjects):16} {test.job() if 'full' in runs else '':11} {' '.join(runs) or 'by name'}")
+        say(f"{test.name:58} {' '.join(test.subjects):16} {test.job() if 'full' in runs else '':11} {' '.join(runs) or 'if named'}")
     if has_overview:
         say(textwrap.fill(f"subjects: {' '.join(sorted({subject for test in tests for subject in test.subjects}))}", 120))
         say(textwrap.fill(f"jobs: {' '.join(JOBS)}", 120))
@@ -128,6 +130,13 @@ def write_figures(tests: Sequence[Test]) -> None:
     say(f"figures: {shown(path)}")
 
 
+def repeat_command(test: Test, options: argparse.Namespace) -> str:
+    run = [options.run] if options.length == "full" else []
+    name = ["chaos", *options.script_flags] if options.script_flags else [*["script"] * (test.name in test.subjects), test.name]
+    return shlex.join([".ci/run" if options.length == "merge" else "tools/test", *run, *name,
+                       *(["--before", options.before] if options.before else [])])
+
+
 def run_tests(options: argparse.Namespace) -> int:
     began, everything = time.time(), known_tests(options)
     tests = everything if options.is_everything else catalogue.select(options.words, everything, options.run, options.takes_subjects)
@@ -135,7 +144,7 @@ def run_tests(options: argparse.Namespace) -> int:
     if options.list:
         print_list(tests, options.is_everything)
         return 0
-    builds.set_up(group for test in tests for group in test.groups)
+    builds.set_up((group for test in tests for group in test.groups), (subject for test in tests for subject in test.subjects))
     if options.run == "subject" and any({"build", "cost", "perf"}.intersection(test.subjects) for test in tests):
         builds.configure("dev")  # These tests depend on the optimization.
     if options.before:
@@ -148,10 +157,9 @@ def run_tests(options: argparse.Namespace) -> int:
     due = [test for test in tests if test.name not in passed_before]
     if record:
         record.begin([test for test in everything if test.is_in(options.run)], due)
-    results = Results({"subject": "tools/test", "short": "tools/test", "merge": ".ci/run"}.get(options.length, f"tools/test {options.run}"),
-                      record)
+    results = Results(lambda test: repeat_command(test, options), record)
     where = f"Its log is {shown(log_of(tests[0]))}." if len(tests) == 1 else f"Their logs are in {shown(LOGS)}."
-    say(f"Running {f'{len(due)} tests and test programs' if len(tests) > 1 else tests[0].name}. {where}")
+    say(f"Running {due[0].name if len(due) == 1 else f'{len(due)} tests and test programs'}. {where}")
     deadline = None if options.minutes is None else began + options.minutes * 60
     Execution(results, options.length, deadline, bool(options.shuffle), options.script_flags).run(due)
 
@@ -163,7 +171,8 @@ def run_tests(options: argparse.Namespace) -> int:
     passed, failed = totals([*passed_before.values(), *results.ended.values()])
     left = sum(test.name not in results.ended for test in due)
     if left:
-        say(f"{left} tests and test programs did not run." + (f" Continue with: tools/test {options.run} --resume" if record else ""))
+        again = re.sub(r" --minutes[ =]\d+| --resume", "", shlex.join(["tools/test", *sys.argv[1:]]))
+        say(f"Tests and test programs that did not run: {left}." + (f" Continue with: {again} --resume" if record else ""))
     say(f"The run took {(time.time() - began) // 60:.0f}:{int(time.time() - began) % 60:02} minutes. {where}")
     say(f"{passed} passed, {failed} failed")
     return 1 if failed else 3 if left else 0

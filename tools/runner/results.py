@@ -3,7 +3,7 @@ import json
 import re
 import subprocess
 import threading
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -30,7 +30,7 @@ class Result:
 
 
 def pending(test: Test) -> Result:
-    return Result(test.name, test.key if test.tool == "ctest" else test.name, test.job())
+    return Result(test.name, test.key + test.pattern if test.tool == "ctest" else test.name, test.job())
 
 
 def totals(results: Iterable[Result]) -> tuple[int, int]:
@@ -44,7 +44,7 @@ def totals(results: Iterable[Result]) -> tuple[int, int]:
 
 
 def log_of(test: Test) -> Path:
-    return LOGS / f"{test.name}.log"
+    return LOGS / f"{test.name.replace('*', '_')}.log"
 
 
 def current_commit() -> str:
@@ -91,8 +91,8 @@ class Record:
 
 
 class Results:
-    def __init__(self, repeat: str, record: Record | None) -> None:
-        """`repeat` is the command that runs a test again, without the test's name."""
+    def __init__(self, repeat: Callable[[Test], str], record: Record | None) -> None:
+        """`repeat` returns the command that runs a test again."""
         self.repeat, self.record, self.commit = repeat, record, current_commit()
         self.ended: dict[str, Result] = {}
         self.summaries: list[str] = []
@@ -107,8 +107,7 @@ class Results:
         lines = [f"{'FAILED' if problem else 'ok':7} {test.name:58} {seconds:5.0f} s" + (f"  {count} tests" if count > 1 else "")]
         details = NOTE.findall(log.read_text(errors="replace")) if log.exists() else []
         if problem:
-            name = test.name.removesuffix(f"{test.key}/{test.pattern}") + test.pattern if test.pattern else test.name
-            where = [f"log: {shown(log)}", f"repeat: {self.repeat} {name!r}" if "*" in name else f"repeat: {self.repeat} {name}"]
+            where = [f"log: {shown(log)}", f"repeat: {self.repeat(test)}"]
             details += [*problem.splitlines()[-PROBLEM_LINES_MAX:], *where]
             self.summaries.append("\n    ".join([f"failed: {test.name}", *(line[:300] for line in problem.splitlines()[-3:]), *where]))
         with self.lock:

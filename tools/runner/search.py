@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -40,8 +40,8 @@ class Target:
     failures: list[str] = field(default_factory=list)
 
 
-def repeated(name: str, subject: str, weight: int, command: str, *seconds: int) -> Target:
-    return Target(name, subject, "dev", weight, command, lambda seed, _: [f"repeat: {command.format(seed=seed)}"], *seconds)
+def repeated(name: str, subject: str, weight: int, command: str) -> Target:
+    return Target(name, subject, "dev", weight, command, lambda seed, _: [f"repeat: {command.format(seed=seed)}"])
 
 
 def campaign(row: str) -> Target:
@@ -73,7 +73,7 @@ def targets() -> Iterator[Target]:
     for line in (ROOT / TREES["asan"] / "fuzz-targets.txt").read_text().splitlines():
         name, corpus = line.split(" ", 1)
         yield fuzzer(name, Path(corpus))
-    yield repeated("chaos-drawn", "chaos", 20, DRAWN_FAULTS, 180, 1800)
+    yield replace(repeated("chaos-drawn", "chaos", 20, DRAWN_FAULTS), least_seconds=180, limit_seconds=1800)
 
 
 class Search:

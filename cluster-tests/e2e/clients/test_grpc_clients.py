@@ -11,7 +11,8 @@ pytestmark = [pytest.mark.merge, pytest.mark.setup("clients")]
 def until_ok(application, *words):
     """A client gives up a call after 3 s, which a busy machine may take. An application then repeats the call."""
     answers = []
-    wait_until(lambda: answers.append(application.ask(*words, timeout=WAIT_SECONDS)) or answers[-1].ok, lambda: f"{words}: {answers[-1].words}")
+    wait_until(lambda: answers.append(application.ask(*words, timeout=WAIT_SECONDS)) or answers[-1].ok,
+               lambda: f"{words}: {answers[-1].words}")
     return answers[-1].words
 
 

@@ -1,5 +1,7 @@
 """tools/test selects, counts and records tests correctly, and no script is outside its runs."""
+import dataclasses
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -51,6 +53,8 @@ def test_selection(known, monkeypatch):
             ("merge unit", "meta_tests", "analyze"),
             ("bench", "perf-size ageing", "perf-smoke"),
             ("fsm_user/*", "meta_tests/fsm_user/*", "meta_tests"),
+            ("fsm_user meta_tests", "meta_tests", "meta_tests/fsm_user/*"),
+            ("full chaos --resume", "chaos-part-1 soak", "chaos-all"),
             ("cluster-tests/e2e/clients/test_grpc_clients.py", "grpc-clients/round_trip/go", "failover")):
         names = selected(known, line)
         assert set(some.split()) <= names and names.isdisjoint(none.split()), line
@@ -82,13 +86,32 @@ def program(name, preset):
 def test_counting(tmp_path, monkeypatch):
     """A unit test counts once, and fails if it fails in any build. A sanitizer's report fails a program whose tests have all passed."""
     monkeypatch.setattr(results, "LOGS", tmp_path)
-    ended = results.Results("tools/test", None)
-    end = execute.Execution(ended, "merge").end_ctest
-    end(program("a_tests", "dev"), "Passed", 1, ["[====] Synthesis: Tested: 10 | Passing: 10"])
-    end(program("asan/a_tests", "asan"), "***Failed", 1, ["[FAIL] suite::one: (0.01s)", "[====] Synthesis: Tested: 10 | Passing: 9"])
+    ended = results.Results(str, None)
+
+    def end(test, verdict, lines):
+        results.log_of(test).parent.mkdir(parents=True, exist_ok=True)
+        results.log_of(test).write_text("\n".join(lines))
+        execute.Execution(ended, "merge").end_ctest(test, verdict, 1)
+
+    end(program("a_tests", "dev"), "Passed", ["[====] Synthesis: Tested: 10 | Passing: 10"])
+    end(program("asan/a_tests", "asan"), "***Failed", ["[FAIL] suite::one: (0.01s)", "[====] Synthesis: Tested: 10 | Passing: 9"])
     assert results.totals(ended.ended.values()) == (9, 1)
-    end(program("asan/b_tests", "asan"), "***Failed", 1, ["[====] Synthesis: Tested: 5 | Passing: 5", "ERROR: LeakSanitizer"])
+    end(program("asan/b_tests", "asan"), "***Failed", ["[====] Synthesis: Tested: 5 | Passing: 5", "ERROR: LeakSanitizer"])
     assert results.totals(ended.ended.values()) == (13, 2)
+    for suite in ("one/*", "two/*"):
+        end(dataclasses.replace(program("c_tests", "dev"), name=f"c_tests/{suite}", pattern=suite), "Passed", ["Synthesis: Tested: 3"])
+    assert results.totals(ended.ended.values()) == (19, 2)
+
+
+def test_repeat_command(known, monkeypatch):
+    """The command that a failed test prints selects that test and no other, with the same length and flags."""
+    monkeypatch.delenv("CI", raising=False)
+    for line in ("upgrade", "full hosts", "chaos --seed 7", "full chaos --seed 7", "fsm_user", "bench perf-regression --before HEAD"):
+        options = main.parse(line.split())
+        for test in catalogue.select(options.words, known, options.run, options.takes_subjects):
+            again = main.parse(shlex.split(main.repeat_command(test, options))[1:])
+            assert catalogue.select(again.words, known, again.run, again.takes_subjects) == [test], line
+            assert (again.length, again.script_flags, again.before) == (options.length, options.script_flags, options.before), line
 
 
 def test_record(tmp_path, monkeypatch):
@@ -97,10 +120,10 @@ def test_record(tmp_path, monkeypatch):
     record, tests = results.Record("full"), [program(name, "dev") for name in "abc"]
     record.begin(tests, tests)
     for test in tests:
-        results.Results("", record).add(test, 1, "")
+        results.Results(str, record).add(test, 1, "")
     assert record.report() == 0
     record.begin(tests, tests[1:])
-    results.Results("", record).add(tests[1], 1, "it failed")
+    results.Results(str, record).add(tests[1], 1, "it failed")
     assert [result.is_passed() for result in record.read().values()] == [True, False, False]
     assert record.report() == 1
 
@@ -123,7 +146,7 @@ def test_search_reports_a_failure(tmp_path, monkeypatch):
     target = search.repeated("planted", "sim", 1, "test {seed} != 13")
     search.Search([target], 10, 600).work()
     assert target.runs == 4 and "repeat: test 13 != 13" in target.failures[0]
-    hanging = search.repeated("hanging", "sim", 1, "sleep 600", 0, 1)
+    hanging = dataclasses.replace(search.repeated("hanging", "sim", 1, "sleep 600"), limit_seconds=1)
     search.Search([hanging], 10, 600).work()
     assert "seed 10, which did not end within 1 s" in hanging.failures[0]
 
