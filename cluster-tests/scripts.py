@@ -171,8 +171,8 @@ for part in ("autoscaling", "mirror", "bucket", "upgrades", "oldest"):
 for processor in ("amd64", "arm64"):
     add("deploy", f"deploy/portable {processor}", "alone", f"deploy-portable-{processor}")
 
-bench("perf-regression/production", "perf/production --no-peer --before @previous --warmup 20 --seconds 15")
-bench("perf-regression/sends", "perf/run --no-peer --before @previous --shapes 8x8,8x128,receive --seconds 4 --warmup 2")
+bench("perf-regression/production", "perf/production --no-peer --before @previous --rounds 7 --warmup 20 --seconds 10")
+bench("perf-regression/sends", "perf/run --no-peer --before @previous --rounds 7 --shapes 8x8,8x128,receive --seconds 3 --warmup 1")
 bench("perf-sparse", "perf/sparse --judge --before @previous")
 for kind in ("production", "timers", "start", "size", "queues", "backlog", "turns", "drain", "fifo", "neighbour", "grown", "search",
              "bucket"):

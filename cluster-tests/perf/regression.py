@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from check import check
 
 RATIO_MIN = 0.85
-ROUNDS_MIN = 3
+ROUNDS_MIN = 5
 
 
 def is_regression(ratios: Sequence[float]) -> bool:
