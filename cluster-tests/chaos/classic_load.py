@@ -4,9 +4,11 @@ import itertools
 import json
 import os
 import random
+import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +24,12 @@ TRIES = {"classic-java": 3, "classic-go": 4}  # of a synchronous send, by defaul
 PATIENCE_S = 90  # for the last deliveries: a consumer may need two refreshes of its routes, and then a rebalance
 # The agent changes these two settings for tests without faults.
 JAVA_DEFAULTS = ("com.rocketmq.remoting.client.closeSocketIfTimeout=true", "com.rocketmq.remoting.client.connect.timeout=3000")
+
+
+def logged_resends(folder: Path) -> list[float]:
+    """Returns when the Java client has repeated a send, in microseconds. Its log always has the time zone GMT+8."""
+    log = "".join(path.read_text(errors="replace") for path in folder.glob("logs/rocketmqlogs/rocketmq_client.log"))
+    return [datetime.fromisoformat(f"{at}+08:00").timestamp() * 1e6 for at in re.findall(r"^(\S+ \S+) WARN .* resend at once", log, re.M)]
 
 
 class Classic:
@@ -126,6 +134,14 @@ class Classic:
             silent += [f"{record.topic}/{queue}" for queue in range(QUEUES) if queue not in heard]
         return silent
 
+    def allow_logged_resends(self) -> None:
+        """On a busy machine, a send can be repeated early and without a fault. If a lock request times out after one second, the Java
+        client closes the connection that its producers share, and they repeat the sends that were waiting on it."""
+        resends = logged_resends(self.agent.folder) if self.agent.is_java else []
+        for message in (message for kind, sent in self.sent.items() if kind != "fifo" for message in sent):
+            if any(message.t0 - 1000 <= at <= message.t1 for at in resends):  # The log has whole milliseconds.
+                message.tries = TRIES[self.name]
+
     def finish(self) -> list[Path]:
         self.is_over.set()
         try:
@@ -141,6 +157,7 @@ class Classic:
             raise Failure(f"{self.name}: {error}") from error
         finally:
             self.agent.kill()
+        self.allow_logged_resends()
         paths = [self.servers.folder / f"{record.topic}.jsonl" for record in self.records.values()]
         for path, record in zip(paths, self.records.values(), strict=True):
             path.write_text("".join(json.dumps(event) + "\n" for event in record.history()))
