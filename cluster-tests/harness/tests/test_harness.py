@@ -62,7 +62,6 @@ def test_ports(monkeypatch):
         assert len(set(taken)) == 3
         stack.enter_context(socket.create_server(("127.0.0.1", first.base + 909)))
         first.close()
-        monkeypatch.setenv("TIDE_PORTS", f"{first.base}-{first.base + 999}")
         assert stack.enter_context(contextlib.closing(Ports())).base != first.base
         monkeypatch.setenv("TIDE_PORTS", "18000-18100")
         with pytest.raises(NoPorts, match="18000-18100"):

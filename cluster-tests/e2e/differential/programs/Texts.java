@@ -84,7 +84,7 @@ public class Texts extends Probe {
         for (String tag : tags) {
             Message message = new Message(queue.getTopic(), show(tag).getBytes());
             if (tag != null) message.setTags(tag);
-            producer.send(message);
+            producer.send(message, queue);
         }
         awaitEnd(queue, tags.size());
         for (MessageExt message : pullAll(queue, MessageSelector.byTag("*"))) see("tag." + new String(message.getBody()), show(message.getTags()));
@@ -122,7 +122,7 @@ public class Texts extends Probe {
         for (String keys : texts) {
             Message message = new Message(topic, show(keys).getBytes());
             message.setKeys(keys);
-            producer.send(message);
+            producer.send(message, queueOf(topic));
         }
         await("the index", () -> producer.queryMessage(topic, "end", 32, 0, Long.MAX_VALUE).getMessageList().size() == 1);
         for (MessageExt message : pullAll(queueOf(topic), MessageSelector.byTag("*"))) see("keys." + new String(message.getBody()), show(message.getKeys()));
@@ -174,7 +174,8 @@ public class Texts extends Probe {
                 MessageAccessor.putProperty(message, "__SHARDINGKEY", "customer");
                 message.setDelayTimeLevel(0);
             }
-            producer.send(message);
+            // If its first route lookup is late, the client takes the route of the default topic, which has more queues.
+            producer.send(message, queue);
         }
         awaitEnd(queue, values.size());
         // The client refuses SQL filters itself until the answer to one of its periodic heartbeats has told it the broker's version.
