@@ -1,5 +1,6 @@
 """The keeper leaves nothing behind, the allocator gives no port twice, and a wait cannot fail unnoticed."""
 import contextlib
+import fcntl
 import os
 import signal
 import socket
@@ -8,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from harness import ports
 from harness.ports import NoPorts, Ports
 from harness.wait import wait_until
 
@@ -52,7 +54,7 @@ def test_interrupted_caller(folder, name):
     wait_until(lambda: not litter(folder), lambda: litter(folder))
 
 
-def test_ports(monkeypatch):
+def test_ports(monkeypatch, tmp_path):
     """Shell scripts and Python share the allocator, which also avoids a block in which another program listens."""
     take = ["bash", "-c", 'root=$0; . "$root/cluster-tests/lib/lib.sh"; take_ports && echo "$ports" && read -r', HERE.parents[2]]
     with contextlib.ExitStack() as stack:
@@ -60,11 +62,17 @@ def test_ports(monkeypatch):
         script = stack.enter_context(subprocess.Popen(take, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         taken = [first.base, int(script.stdout.readline()), stack.enter_context(contextlib.closing(Ports())).base]
         assert len(set(taken)) == 3
+        # In a lock file of its own, only this test's block is free, whatever other tests reserve meanwhile.
+        monkeypatch.setattr(ports, "LOCKS", tmp_path / "ports.lock")
+        others = stack.enter_context(ports.LOCKS.open("a"))
+        for base in set(range(first.base - 90, first.base + 100, 10)) - {first.base}:
+            assert ports.set_lock(others.fileno(), base, fcntl.F_WRLCK)
+        thousand = first.base - first.base % 1000
+        monkeypatch.setenv("TIDE_PORTS", f"{thousand}-{thousand + 999}")
+        with contextlib.closing(Ports()) as again:
+            assert again.base == first.base
         stack.enter_context(socket.create_server(("127.0.0.1", first.base + 909)))
-        first.close()
-        assert stack.enter_context(contextlib.closing(Ports())).base != first.base
-        monkeypatch.setenv("TIDE_PORTS", "18000-18100")
-        with pytest.raises(NoPorts, match="18000-18100"):
+        with pytest.raises(NoPorts, match="TIDE_PORTS="):
             Ports()
 
 

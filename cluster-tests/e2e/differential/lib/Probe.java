@@ -129,6 +129,19 @@ public class Probe {
         return producer;
     }
 
+    /**
+     * Waits until the producer has the topic's own route, and returns the topic. Call it before a send that lets the client choose the
+     * queue. If the first lookup of a send times out on the client's own lock, the client takes the default topic's four queues.
+     */
+    static String routed(DefaultMQProducer producer, String topic) throws Exception {
+        var inner = producer.getDefaultMQProducerImpl();
+        await("the producer's route for " + topic, () -> {
+            inner.getmQClientFactory().updateTopicRouteInfoFromNameServer(topic);
+            return !inner.isPublishTopicNeedUpdate(topic);
+        });
+        return topic;
+    }
+
     /** Returns the name of the broker that takes admin calls. */
     static String brokerName() throws Exception { return Collections.min(brokers().keySet()); }
 

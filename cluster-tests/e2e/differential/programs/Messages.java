@@ -29,8 +29,8 @@ public class Messages extends Probe {
 
     public static void main(String[] words) {
         start("messages", () -> {
-            topic = topic("fields", 1);
             producer = producer("sender");
+            topic = routed(producer, topic("fields", 1));
             start("queues", Messages::queues);
             start("request", Messages::request);
             if (IS_5) start("recall", Messages::recall);
@@ -130,6 +130,7 @@ public class Messages extends Probe {
             }
         });
         sender.start();
+        routed(sender, topic);
         // The long immunity keeps a check from overtaking the commit on a busy machine.
         Message direct = draft("committed", "CHECK_IMMUNITY_TIME_IN_SECONDS", "600"), checked = draft("checked");
         send(direct, () -> sender.sendMessageInTransaction(direct, LocalTransactionState.COMMIT_MESSAGE));
@@ -138,7 +139,7 @@ public class Messages extends Probe {
 
     /** Sends received messages on, as they are, to another topic. */
     static void forward(String stage, Collection<MessageExt> messages, Consumer<Message> change) throws Exception {
-        String target = topic(stage, 1);
+        String target = routed(producer, topic(stage, 1));
         Map<String, String> ids = new HashMap<>();
         Map<String, MessageExt> arrived = new HashMap<>();
         for (MessageExt message : messages) {
@@ -311,7 +312,7 @@ public class Messages extends Probe {
     // ---- Cases with topics of their own
 
     static void queues() throws Exception {
-        String spread = topic("queues", 4);
+        String spread = routed(producer, topic("queues", 4));
         List<String> results = new ArrayList<>();
         for (int key : new int[] {3, 1, 3, 0, 3}) {
             SendResult result = producer.send(new Message(spread, ("" + key).getBytes()), (queues, message, unused) -> queues.get(key), null);
@@ -345,7 +346,7 @@ public class Messages extends Probe {
     }
 
     static void request() throws Exception {
-        String requests = topic("requests", 1);
+        String requests = routed(producer, topic("requests", 1));
         DefaultMQPushConsumer consumer = pushConsumer("replier", requests);
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
             shapes(messages.get(0)).forEach((key, value) -> see("request." + key, value));
@@ -367,7 +368,7 @@ public class Messages extends Probe {
     }
 
     static void recall() throws Exception {
-        String timers = topic("recalls", 1);
+        String timers = routed(producer, topic("recalls", 1));
         Message recalled = new Message(timers, "recalled".getBytes()), kept = new Message(timers, "kept".getBytes());
         recalled.setDelayTimeSec(12);
         kept.setDelayTimeSec(14);

@@ -86,6 +86,7 @@ public class Protocols extends Probe {
         var message = new org.apache.rocketmq.common.message.Message(topic, "paid", "k1 k2", (kind + ":" + "x".repeat(size)).getBytes());
         message.putUserProperty("city", "\u676d\u5dde = a b");
         for (int i = 0; i < properties.length; i += 2) MessageAccessor.putProperty(message, properties[i], properties[i + 1]);
+        routed(classic, topic);
         ids.put(kind, (kind.endsWith("committed") ? classic.sendMessageInTransaction(message, null) : classic.send(message)).getMsgId());
     }
 
