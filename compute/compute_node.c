@@ -10,6 +10,7 @@
 #include "compute/quota/admission.h"
 #include "compute/broker/consume/consume.h"
 #include "compute/forget.h"
+#include "compute/monitoring/losses.h"
 #include "compute/monitoring/mirror_lag.h"
 #include "compute/monitoring/topic_metrics.h"
 #include "compute/broker/transaction/transactions.h"
@@ -143,6 +144,7 @@ static void compute_node_stop_for(struct compute_node *node, enum status reason,
     renewal_stop(node->renewal);
     forget_stop(node->forget);
     transactions_stop(node->transactions);
+    losses_stop(node->losses);
     group_filters_stop(node->filters);
     metering_stop(node->metering);
     sleeping_stop(node->sleeping);
@@ -176,6 +178,7 @@ void compute_node_destroy(struct compute_node *node)
     sleeping_destroy(node->sleeping);
     group_metrics_destroy(node->group_metrics);
     topic_metrics_destroy(node->topic_metrics);
+    losses_destroy(node->losses);
     group_start_destroy(node->starts);
     router_destroy(node->router);
     forward_destroy(node->forwarder);
@@ -471,6 +474,7 @@ void compute_node_on_scrape(void *context)
     node->metrics.mirror_lag_ms = 0;
     ownership_each_serving(node->ownership, note_mirror_lag, node);
     transactions_show(node->transactions);
+    losses_show(node->losses, &node->metrics);
     sleep_gauges_add_totals(&node->monitoring, &node->metrics);
     node->metrics.paced_count = node->pace.paced_count;
     node->metrics.shard_count = ownership_count(node->ownership);
@@ -642,6 +646,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     ask_service_serve(&node->ask_service, server);
     send_service_serve(&node->send_service, server);
     group_admin_serve(&node->group_admin, server);
+    losses_serve(node->losses, server);
     metering_serve(node->metering, server);
     traffic_serve(node->traffic, server);
     node->figures_service =
@@ -905,6 +910,7 @@ static void compute_make_operations(struct compute_node *node)
         .sessions = node->sessions };
     node->group_metrics = group_metrics_create(&node->monitoring);
     node->topic_metrics = topic_metrics_create(&node->monitoring);
+    node->losses = losses_create(&node->monitoring, node->meta);
 
     node->ask_service = (struct ask_service){ .env = node->env, .asker = &node->asker };
     node->send_service = (struct send_service){ .broker = &node->broker };

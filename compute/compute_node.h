@@ -55,6 +55,7 @@ struct compute_node {
     struct renewal *renewal;
     struct forget *forget;
     struct transactions *transactions;
+    struct losses *losses;
     struct group_filters *filters;
     struct metering *metering;
     struct traffic *traffic;

@@ -335,6 +335,14 @@ static uint64_t owned_topic_retention_ms(struct topic_id id, void *context)
     return topic == NULL ? 0 : topic->retention_ms;
 }
 
+static struct bytes owned_topic_name(struct topic_id id, void *context)
+{
+    const struct owned_shard *owned = (const struct owned_shard *)context;
+    const struct view_topic *topic = cluster_view_topic_by_id(owned->ownership->options.view, id);
+
+    return topic == NULL ? BYTES_NONE : bytes_from_text(topic->name);
+}
+
 static bool owned_is_switched(struct topic_id id, void *context)
 {
     const struct owned_shard *owned = (const struct owned_shard *)context;
@@ -373,6 +381,32 @@ static void owned_look_at_bucket(struct owned_shard *owned)
         shard_cold_on_row(owned->shard, &row->row, cluster_view_has_bucket(view));
 }
 
+static struct shard_limits owned_limits(
+    const struct owned_shard *owned, const struct view_instance *instance)
+{
+    const struct ownership_options *options = &owned->ownership->options;
+
+    return (struct shard_limits){ .pending_bytes_max = options->config->pending_bytes,
+        .cache_bytes_max = owned_cache_bytes(owned),
+        .segment_bytes_max = options->config->segment_bytes,
+        .lite_topics_max = (uint32_t)options->config->lite_topics_max,
+        .lite_subscriptions_max = (uint32_t)options->config->lite_subscriptions_max,
+        .trouble_ms_max = (uint32_t)options->config->trouble_ms,
+        .transaction_first_ms = options->config->transaction_first_ms,
+        .transaction_check_ms = options->config->transaction_check_ms,
+        .transaction_check_count = (uint32_t)options->config->transaction_check_count,
+        .transaction_open_max = (uint32_t)options->config->transaction_limit,
+        .checkpoint_bytes = options->config->checkpoint_bytes /
+                            (cluster_view_is_elastic(options->view) ? ELASTIC_CHECKPOINTS : 1),
+        .index_entries = options->config->index_entries,
+        .run_terms = (uint32_t)options->config->search_run_terms,
+        .summary_runs = (uint32_t)options->config->search_summary_runs,
+        .timer_near_ms = options->config->timer_near_ms,
+        .restored_ms = instance->restored_ms,
+        .age_segments_max =
+            u32_max(AGE_SEGMENTS / u32_max(cluster_view_shard_count(options->view), 1), 16) };
+}
+
 static void ownership_open(struct owned_shard *owned)
 {
     const struct ownership_options *options = &owned->ownership->options;
@@ -405,25 +439,7 @@ static void ownership_open(struct owned_shard *owned)
         .drift_ms = cluster_view_drift_ms(options->view),
         .lost_count = &options->metrics->waiting_lost_count,
         .format = cluster_view_format(options->view),
-        .limits = { .pending_bytes_max = options->config->pending_bytes,
-            .cache_bytes_max = owned_cache_bytes(owned),
-            .segment_bytes_max = options->config->segment_bytes,
-            .lite_topics_max = (uint32_t)options->config->lite_topics_max,
-            .lite_subscriptions_max = (uint32_t)options->config->lite_subscriptions_max,
-            .trouble_ms_max = (uint32_t)options->config->trouble_ms,
-            .transaction_first_ms = options->config->transaction_first_ms,
-            .transaction_check_ms = options->config->transaction_check_ms,
-            .transaction_check_count = (uint32_t)options->config->transaction_check_count,
-            .transaction_open_max = (uint32_t)options->config->transaction_limit,
-            .checkpoint_bytes = options->config->checkpoint_bytes /
-                                (cluster_view_is_elastic(options->view) ? ELASTIC_CHECKPOINTS : 1),
-            .index_entries = options->config->index_entries,
-            .run_terms = (uint32_t)options->config->search_run_terms,
-            .summary_runs = (uint32_t)options->config->search_summary_runs,
-            .timer_near_ms = options->config->timer_near_ms,
-            .restored_ms = instance->restored_ms,
-            .age_segments_max =
-                u32_max(AGE_SEGMENTS / u32_max(cluster_view_shard_count(options->view), 1), 16) },
+        .limits = owned_limits(owned, instance),
         .on_serving = owned_on_serving,
         .on_deposed = owned_on_deposed,
         .replace = owned_replace,
@@ -432,6 +448,8 @@ static void ownership_open(struct owned_shard *owned)
         .lives = owned_lives,
         .lite_ttl_ms = owned_lite_ttl_ms,
         .topic_retention_ms = owned_topic_retention_ms,
+        .topic_name = owned_topic_name,
+        .number = row->row.number,
         .is_switched = owned_is_switched,
         .context = owned,
         .alike_count = owned->alike_count,

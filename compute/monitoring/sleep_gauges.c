@@ -100,18 +100,51 @@ static struct group_queue pair_after(const struct sleep_group *pair, uint64_t af
     return row;
 }
 
+/* Returns what follows the snapshot's topics, which is nothing if there is no snapshot. */
+static struct reader skip_topics(const struct meta_shard *row, struct sleep_gauges *head)
+{
+    struct reader in = { row->gauges };
+    struct sleep_topic topic;
+
+    if (BILL_TAKE(&in, BILL_GAUGES, *head) != STATUS_OK)
+        return (struct reader){ BYTES_NONE };
+    while (BILL_TAKE(&in, BILL_GAUGES_TOPIC, topic) == STATUS_OK)
+        continue;
+    return in;
+}
+
+void sleep_gauges_losses(
+    const struct meta_shard *row, uint64_t now_ms, struct mem *mem, struct loss_table *table)
+{
+    struct sleep_gauges head = { 0 };
+    struct reader in = skip_topics(row, &head);
+    struct sleep_group pair;
+    struct loss_row loss;
+
+    while (BILL_TAKE(&in, BILL_GAUGES_LOSS, loss) == STATUS_OK) {
+        for (unsigned cause = 0; cause < LOSS_CAUSES; cause++)
+            loss.by[cause].age_ms += slept_ms(&head, now_ms);
+        loss_table_add(table, mem, &loss);
+    }
+    while (BILL_TAKE(&in, BILL_GAUGES_GROUP, pair) == STATUS_OK && pair.ready + pair.inflight > 0) {
+        if (pair.unread_ms != 0)
+            loss_table_add(table, mem,
+                &(struct loss_row){ .topic = { pair.topic },
+                    .group = { pair.group },
+                    .unread_ms = pair.unread_ms + slept_ms(&head, now_ms) });
+    }
+}
+
 uint32_t sleep_gauges_groups(
     const struct meta_shard *row, uint64_t now_ms, core_group_visit visit, void *context)
 {
-    struct reader in = { row->gauges };
-    struct sleep_gauges head;
-    struct sleep_topic topic;
+    struct sleep_gauges head = { 0 };
+    struct reader in = skip_topics(row, &head);
     struct sleep_group pair;
+    struct loss_row loss;
     uint32_t count = 0;
 
-    if (BILL_TAKE(&in, BILL_GAUGES, head) != STATUS_OK)
-        return 0;
-    while (BILL_TAKE(&in, BILL_GAUGES_TOPIC, topic) == STATUS_OK)
+    while (BILL_TAKE(&in, BILL_GAUGES_LOSS, loss) == STATUS_OK)
         continue;
     for (; BILL_TAKE(&in, BILL_GAUGES_GROUP, pair) == STATUS_OK; count++) {
         const struct group_queue now = pair_after(&pair, slept_ms(&head, now_ms));

@@ -23,6 +23,9 @@ void sleep_gauges_list_free(
 uint32_t sleep_gauges_groups(
     const struct meta_shard *row, uint64_t now_ms, core_group_visit visit, void *context);
 void sleep_gauges_topics(const struct meta_shard *row, core_tally_visit visit, void *context);
+/* Adds the snapshot's losses and unfinished messages to the table, with their ages at `now_ms`. */
+void sleep_gauges_losses(
+    const struct meta_shard *row, uint64_t now_ms, struct mem *mem, struct loss_table *table);
 /* How long the shard should have been awake for its timers. */
 uint64_t sleep_gauges_late_ms(const struct meta_shard *row, uint64_t now_ms);
 

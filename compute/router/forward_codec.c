@@ -516,6 +516,7 @@ static const struct layout set_layout = {
 #define PULL_HAS_COMMIT   1u
 #define PULL_BEGINS_GROUP 2u
 #define PULL_READS_YOUNG 4u
+#define PULL_STORES_START 8u
 
 /* Whether the pull and its answer have the fields that came with format 14. */
 static bool pull_is_extended(const struct shard_pull *op)
@@ -541,7 +542,8 @@ static void pull_encode(struct writer *out, const struct shard_op *head)
     writer_u8(out, op->mode);
     writer_u8(out, (op->has_commit ? PULL_HAS_COMMIT : 0) |
                        (op->begins_group ? PULL_BEGINS_GROUP : 0) |
-                       (op->reads_young_whole ? PULL_READS_YOUNG : 0));
+                       (op->reads_young_whole ? PULL_READS_YOUNG : 0) |
+                       (op->stores_start ? PULL_STORES_START : 0));
     writer_u32_le(out, op->bytes_max);
     writer_u64_le(out, op->group.value);
     writer_u64_le(out, op->commit_offset);
@@ -561,8 +563,9 @@ static enum status pull_extension_decode(struct reader *in, struct shard_pull *o
     op->has_commit = (flags & PULL_HAS_COMMIT) != 0;
     op->begins_group = (flags & PULL_BEGINS_GROUP) != 0;
     op->reads_young_whole = (flags & PULL_READS_YOUNG) != 0;
+    op->stores_start = (flags & PULL_STORES_START) != 0;
     if (op->mode > SHARD_PULL_LOOKUP ||
-        flags > (PULL_HAS_COMMIT | PULL_BEGINS_GROUP | PULL_READS_YOUNG) ||
+        flags > (PULL_HAS_COMMIT | PULL_BEGINS_GROUP | PULL_READS_YOUNG | PULL_STORES_START) ||
         (op->mode == SHARD_PULL_SHARED && op->group.value == 0))
         return STATUS_INVALID;
     return pull_is_extended(op) ? STATUS_OK : STATUS_INVALID;

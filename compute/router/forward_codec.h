@@ -34,7 +34,7 @@
  *   QUERY     the answer to SHARD_OFFSET_START ends with start u8
  *   SET       a commit ends with the byte 1, or with 2 if it needs a position
  *   PULL      ends with mode u8, flags u8 (1: has_commit, 2: begins_group, 4:
- *             reads_young_whole), bytes_max u32, group, commit_offset u64;
+ *             reads_young_whole, 8: stores_start), bytes_max u32, group, commit_offset u64;
  *             its answer then ends with min_offset, max_offset u64
  * From format 16 on, a commit and such a PULL may end with a reader: key, restored_ms u64,
  * origin u8. From format 17 on, a PULL may ask for more than 32 messages, and its answer then has a

@@ -30,6 +30,11 @@
 #define PULLS_MAX               65536u     /* that are parked, per shard */
 #define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
 
+struct shard_id shard_id_of(const struct shard *shard)
+{
+    return shard->options.id;
+}
+
 bool shard_is_serving(const struct shard *shard)
 {
     return !shard->is_closing && (shard->sm.now == SHARD_SERVING || shard->sm.now == SHARD_ROLLING);
@@ -592,6 +597,10 @@ void shard_each_known(struct shard *shard,
             visit(topic_of_timers(queue->topic), (struct group_id){ 0 }, context);
         for (uint32_t k = 0; k < queue->group_count; k++)
             visit((struct topic_id){ 0 }, queue->groups[k]->group, context);
+    }
+    for (uint32_t i = 0; i < state->accounts.count; i++) {
+        visit(state->accounts.at[i].topic, (struct group_id){ 0 }, context);
+        visit((struct topic_id){ 0 }, state->accounts.at[i].group, context);
     }
     footprint_each(&state->footprints, visit, context);
 }

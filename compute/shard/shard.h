@@ -23,6 +23,7 @@ typedef uint64_t (*shard_time_fn)(void *context);
 struct shard_options {
     struct env *env;
     struct shard_id id;
+    uint32_t number; /* in its instance */
     struct owner_id owner;
     const char *owner_name; /* the node's, for the log; borrowed; NULL: none */
     uint8_t replica_count;  /* RF and ack quorum of the instance */
@@ -55,6 +56,8 @@ struct shard_options {
     uint64_t (*lite_ttl_ms)(struct topic_id topic, void *context);
     /* The topic's own retention; 0, NULL: it has none. */
     uint64_t (*topic_retention_ms)(struct topic_id topic, void *context);
+    /* The topic's name, until the end of this turn; NULL: not known. */
+    struct bytes (*topic_name)(struct topic_id topic, void *context);
     /* Whether the topic's mirror is switched, which wakes its copied timers. NULL: never. */
     bool (*is_switched)(struct topic_id topic, void *context);
     void *context;
@@ -77,6 +80,7 @@ void shard_close(struct shard *shard, bool release, void (*closed)(void *context
 /* Before a release of a shard whose writes do not get through: the release does not wait for them.
  * The segment then stays open, and the next owner recovers it. */
 void shard_abandon(struct shard *shard);
+struct shard_id shard_id_of(const struct shard *shard);
 bool shard_is_serving(const struct shard *shard);
 /* What keeps it from serving, as far as it has come. */
 void shard_loss_report(const struct shard *shard, struct shard_report *out);

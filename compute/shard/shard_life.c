@@ -393,6 +393,7 @@ static void shard_destroy(struct shard *shard)
     shard_timer_deinit(shard);
     shard_load_deinit(&shard->half_load);
     shard_load_deinit(&shard->topic_expiry.load);
+    shard_unread_deinit(shard);
     shard_summary_deinit(shard);
     shard_fetch_deinit(shard);
     if (shard->is_retention_on)
@@ -476,6 +477,7 @@ static bool stop_upkeep(struct shard *shard)
 
     is_idle &= shard_load_stop(&shard->half_load);
     is_idle &= shard_load_stop(&shard->topic_expiry.load);
+    is_idle &= shard_load_stop(&shard->unread.load);
     is_idle &= shard_summary_stop(shard);
     env_timer_stop(shard->env, &shard->trouble);
     return shard_retention_stop(shard) && is_idle && !shard->is_probing;

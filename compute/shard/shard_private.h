@@ -20,6 +20,7 @@
 #include "compute/shard/shard.h"
 #include "compute/shard/shard_cold.h"
 #include "compute/shard/shard_expiry.h"
+#include "compute/shard/shard_unread.h"
 #include "compute/shard/shard_fetch.h"
 #include "compute/shard/shard_summary.h"
 #include "compute/shard/shard_timer.h"
@@ -84,6 +85,7 @@ struct shard {
     struct shard_summary summary;
     struct shard_cold cold;
     struct shard_expiry topic_expiry;
+    struct shard_unread unread;
     struct shard_load half_load; /* of half messages that are carried forward */
 
     /* shard_retention.c */

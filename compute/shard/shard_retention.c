@@ -19,6 +19,7 @@
 #include "compute/shard/shard_private.h"
 
 #include "compute/shard/core/ops/core_footprint.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/state/hold.h"
 #include "compute/shard/log/log_sets.h"
 
@@ -183,6 +184,16 @@ static bool ask_holders(struct shard *shard, uint64_t end)
     return true;
 }
 
+static void place_groups(struct shard *shard)
+{
+    uint64_t before_bytes = shard->core.state.raw_bytes;
+
+    shard_look_at_time(shard);
+    core_loss_place(&shard->core);
+    if (shard->core.state.raw_bytes != before_bytes)
+        shard_turn_later(shard);
+}
+
 void shard_retention_turn(struct shard *shard)
 {
     if (!shard_is_serving(shard))
@@ -190,6 +201,10 @@ void shard_retention_turn(struct shard *shard)
     scan_turn(shard);
     if (shard->topic_expiry.is_running)
         shard_expiry_turn(shard);
+    if (shard->unread.is_running)
+        shard_unread_turn(shard);
+    if (shard->core.state.has_new_queue)
+        place_groups(shard);
     if (shard->core.carry_below != 0 &&
         hold_lowest(&shard->core.state) >= shard->core.carry_below) {
         shard->core.carry_below = 0;
@@ -330,9 +345,10 @@ static void trim_expired(struct shard *shard, const struct expired *expired)
     if (newest < end && !shard->log.is_full)
         return; /* all at once, when it is durable */
     uint64_t position = u64_min(end, newest);
-    if (position <= state->trim)
+    if (position <= state->trim || !shard_unread_allows_trim(shard, position))
         return;
-    shard_core_trim(&shard->core, position);
+    core_loss_trim(&shard->core, position);
+    shard_unread_look(shard);
     shard->trim_position = shard_core_position(&shard->core);
     shard_turn_later(shard);
 }
@@ -609,9 +625,10 @@ void shard_retention_serve(struct shard *shard)
     shard->core.is_tight |= core_timer_has_early_walk(&shard->core);
     shard->full_ns = env_now_ns(shard->env);
     shard_expiry_look(shard);
+    shard_unread_look(shard);
     if (shard->meta_trim <= shard->core.state.trim)
         return;
-    shard_core_trim(&shard->core, shard->meta_trim); /* meta was told first */
+    core_loss_trim(&shard->core, shard->meta_trim); /* meta was told first */
     shard->trim_position = shard_core_position(&shard->core);
 }
 

@@ -107,8 +107,8 @@ bool shard_sleep_is_idle(
         shard_retention_look(shard);
         return false;
     }
-    if (is_releasing(shard) || !shard_expiry_is_done(shard) || !shard_meter_is_told(shard) ||
-        !keep_gauges(shard))
+    if (is_releasing(shard) || !shard_expiry_is_done(shard) || !shard_unread_is_done(shard) ||
+        !shard_meter_is_told(shard) || !keep_gauges(shard))
         return false;
     *out = (struct sleep_idle){ shard->options.id, shard->epoch, shard->core.state.meter.block };
     return shard->is_idle = true;

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
+#include "compute/shard/shard_unread.h"
 #include "compute/shard/shard_filter.h"
 #include "compute/tests/fake_shard_private.h"
 
@@ -243,5 +244,35 @@ void shard_filter_sweep(UNUSED struct shard *shard, const struct core_filter_hoo
 }
 
 void shard_lite_sweep(UNUSED struct shard *shard)
+{
+}
+
+struct shard_id shard_id_of(UNUSED const struct shard *shard)
+{
+    return (struct shard_id){ 0 };
+}
+
+/* These shards lose nothing. The simulation checks the reports with real ones. */
+void shard_unread_look(UNUSED struct shard *shard)
+{
+}
+
+void shard_unread_rows(UNUSED struct shard *shard, UNUSED struct loss_table *table)
+{
+}
+
+const struct account *shard_unread_untold(UNUSED struct shard *shard)
+{
+    return NULL;
+}
+
+const struct account *shard_unread_account(
+    UNUSED const struct shard *shard, UNUSED struct topic_id topic, UNUSED struct group_id group)
+{
+    return NULL;
+}
+
+void shard_unread_told(UNUSED struct shard *shard, UNUSED struct topic_id topic,
+    UNUSED struct group_id group, UNUSED enum loss_cause cause, UNUSED uint64_t count)
 {
 }

@@ -117,6 +117,10 @@ static void judge_node(struct judge *judge, const struct health_node *node)
         { HEALTH_BLOCKS_LOST, "", "has corrupt blocks with no intact replica" },
         { HEALTH_SHARD_STALLED, "", "has a shard that takes no writes, so its sends wait or fail" },
         { HEALTH_SHARD_CLOSED, "", "has a shard that does not serve or has lost blocks" },
+        { HEALTH_EXPIRING, "",
+            "has unread messages that will expire. `tidectl cluster health` names their groups" },
+        { HEALTH_LOSING, "",
+            "has messages that expired unread. `tidectl cluster health` names their groups" },
         /* A disk that is only nearly full is shown in the list of nodes instead. */
         { HEALTH_STORAGE_FULL, "", node->is_full ? "has a full disk" : NULL },
         { HEALTH_BUCKET_FAILING, "",

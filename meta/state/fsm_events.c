@@ -141,6 +141,11 @@ enum status fsm_group_note(struct fsm_call *call)
     return add_of_compute(call, EVENTS_GROUP_FILTERS_DIFFER, "group");
 }
 
+enum status fsm_loss_note(struct fsm_call *call)
+{
+    return add_of_compute(call, EVENTS_GROUP_MESSAGES_LOST, "loss");
+}
+
 enum status fsm_events_note(struct fsm_call *call)
 {
     struct events_record record;

@@ -59,6 +59,7 @@ enum bill_tag {
     BILL_GAUGES = 25,  /* this and the next two: sleep.h */
     BILL_GAUGES_TOPIC = 26,
     BILL_GAUGES_GROUP = 27,
+    BILL_GAUGES_LOSS = 28, /* from format 21 on: a struct loss_row (loss.h) */
 };
 
 struct bill_tally {

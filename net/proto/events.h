@@ -39,6 +39,8 @@ enum events_ring {
  *   token.created     for one compute node and a minute at most. detail: who made it, 16 bytes
  *   transaction.given_up   of a topic. to: how many; detail: the message id of one
  *   group.filters_differ   of a group. to: how many filters; detail: the topic
+ *   group.messages_lost    of a group. to: how many; from: twice the enum loss_cause, and 1 more if
+ *                          that number is an upper bound; detail: the topic
  *   cluster.format, compute.scaled, instance.scaled: from, to
  *   instance.grown    from, to: shards
  *   topic.grown       from, to: queues. topic.opened: the queues that producers are offered */
@@ -72,7 +74,8 @@ enum events_ring {
     X(29, TOPIC_OPENED, "topic.opened", SCALING)                                                   \
     X(30, BUCKET_ATTACHED, "bucket.attached", LASTING)                                             \
     X(31, BUCKET_DETACHING, "bucket.detaching", LASTING)                                           \
-    X(32, BUCKET_DETACHED, "bucket.detached", LASTING)
+    X(32, BUCKET_DETACHED, "bucket.detached", LASTING)                                             \
+    X(33, GROUP_MESSAGES_LOST, "group.messages_lost", PASSING)
 
 enum events_type {
 #define EVENTS_ENUM(number, NAME, name, ring) EVENTS_##NAME = number,

@@ -61,7 +61,8 @@
  *   FORGET      time topic group
  *               Metadata has that topic, or (topic 0) that group, no longer: what was known of it
  *               goes. Version 2 names a group and its retries: a mirror begins the group anew
- *               (mirror_retries.h).
+ *               (mirror_retries.h). Version 3 names a group and another topic, which the group no
+ *               longer reads.
  *   METER       time unit_bytes advanced_weight sent delivered pulled pulled_weighted
  *               Usage in the rest of this block counts, by these rules, for the second of the
  *               block's first METER. sent, delivered: all units before it, as its author counted.
@@ -172,6 +173,11 @@
  *               The tags of the messages of a run. The next block has the INDEX that ends the run.
  *   REMOVE      time content
  *               The oldest messages of a topic leave its queues (removal.h).
+ *   ACCOUNTS    time content
+ *               All that the shard knows about some subscriptions from now on (account.h).
+ *   SKIP        time group topic queue kind flags from end count
+ *               The group will not get the offsets from `from` to before `end` that it has not
+ *               finished. With the first three kinds, it has lost `count` messages (core_loss.h).
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -381,6 +387,31 @@ struct record_offset {
     bool is_reset;
 };
 
+/* The first three kinds have the numbers of enum loss_cause. */
+enum record_skip_kind {
+    RECORD_SKIP_EXPIRED,
+    RECORD_SKIP_PURGED,
+    RECORD_SKIP_RESET,
+    RECORD_SKIP_EARLIER,  /* the group's first position is `end` */
+    RECORD_SKIP_FINISHED, /* it moves back, and has finished these once */
+    RECORD_SKIP_FILTERED, /* the filter of its pulls has rejected them; its position is `end` now */
+};
+
+#define RECORD_SKIP_SETTLES   1u /* offsets below `end` are never counted again */
+#define RECORD_SKIP_MOVES     2u /* those that were never delivered end now */
+#define RECORD_SKIP_ENDS      4u /* so do the deliveries */
+#define RECORD_SKIP_IS_BOUND  8u /* `count` may be too high */
+#define RECORD_SKIP_FLAGS_ALL 15u
+
+struct record_skip {
+    struct group_id group;
+    struct topic_id topic;
+    uint32_t queue;
+    uint32_t kind; /* enum record_skip_kind */
+    uint32_t flags;
+    uint64_t from, end, count;
+};
+
 #define RECORD_MARK_USED  1u
 #define RECORD_MARK_RESET 2u
 #define RECORD_MARKS_ALL  3u
@@ -488,7 +519,7 @@ struct record_half {
     uint32_t check_count;
 };
 
-/* One of both is 0, unless the topic is the group's retries. */
+/* With both, the group begins anew if the topic is its retries, and else it leaves that topic. */
 struct record_forget {
     struct topic_id topic;
     struct group_id group;
@@ -568,6 +599,7 @@ struct record {
         struct record_offset offset; /* of a START: without a group */
         struct record_cursor cursor;
         struct record_marks marks;
+        struct record_skip skip;
         struct record_reader reader;
         struct record_checkpoint checkpoint;
         struct record_receipt move; /* of a RESEND: group, queue and offset of the dead letter */

@@ -31,6 +31,10 @@ uint32_t search_named(const struct record *record, struct search_place out[SEARC
         out[0] =
             (struct search_place){ record->offset.topic, record->offset.queue, SEARCH_WHOLE_QUEUE };
         return 1;
+    case RECORD_SKIP: /* the other kinds are frequent, or explain nothing */
+        out[0] =
+            (struct search_place){ record->skip.topic, record->skip.queue, SEARCH_WHOLE_QUEUE };
+        return record->skip.kind <= RECORD_SKIP_EARLIER ? 1 : 0;
     case RECORD_RECALL:
         out[0] = (struct search_place){ topic_timers(record->timer_end.topic),
             record->timer_end.page, record->timer_end.number };

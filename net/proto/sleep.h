@@ -12,7 +12,7 @@
  * From format 13 on the row also gets `gauges`, a snapshot from which compute nodes go on showing
  * the shard's metrics. It is made of groups as in bill.h:
  *
- *   GAUGES, GAUGES_TOPIC..., GAUGES_GROUP... */
+ *   GAUGES, GAUGES_TOPIC..., GAUGES_LOSS..., GAUGES_GROUP... */
 #pragma once
 
 #include "net/proto/bill.h"
@@ -48,6 +48,7 @@ struct sleep_group {
     uint64_t topic, group;
     uint64_t ready, lag_ms, ready_ms, inflight;
     uint64_t first_visible_ms, last_visible_ms; /* those in flight become visible after so long */
+    uint64_t unread_ms;                         /* from format 21 on: as in struct loss_row */
 };
 
 /* The leader's settings. */

@@ -96,7 +96,7 @@ const struct api_route api_route_table[] = {
         .command = &admin_group_update, .schema = "Group",
         .right = API_RIGHT_GROUP, .actions = ACCESS_UPDATE },
     { "DELETE", INSTANCE "groups/{group}", "deleteGroup",
-        "Delete a group and its offsets",
+        "Delete a group and its offsets, or only its offsets in one topic",
         .command = &admin_group_delete, .schema = "Outcome", .view = "Group",
         .right = API_RIGHT_GROUP, .actions = ACCESS_DELETE, .is_destructive = true },
     { "POST", INSTANCE "groups/{group}/pause", "pauseGroup",

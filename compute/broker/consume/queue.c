@@ -283,6 +283,7 @@ static void attempt_pull(struct router_request *route)
         .reader = op->reader,
         .begins_group = op->begins_group,
         .reads_young_whole = op->reads_young_whole,
+        .stores_start = op->stores_start,
         .next_offset = (uint64_t)op->offset
     };
     op->is_at_shard = true;

@@ -28,7 +28,7 @@ struct queue_op {
     struct group_id group;
     enum shard_pull_mode mode;
     uint32_t bytes_max;
-    bool has_commit, begins_group, reads_young_whole, needs_position;
+    bool has_commit, begins_group, reads_young_whole, stores_start, needs_position;
     uint64_t commit_offset;
 
     /* Optional. `prepare` runs when the topic is found, and may set `reader`. If it returns false,

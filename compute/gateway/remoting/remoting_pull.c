@@ -249,10 +249,13 @@ static void set_consumer(struct remoting_op *op, const struct remoting_consumer 
     /* A lite pull consumer subscribes to a topic only if it leaves the queues to a rebalance. */
     if (!consumer->is_push && !consumer->has_subscription)
         queue->uses |= META_USE_ASSIGNED;
-    /* A push consumer that starts at the end commits nothing for a while. If its queue went to
-     * another member meanwhile, that one would start at a later end, and skip messages. */
+    /* A consumer that starts at the end commits nothing until it gets a message. If it restarted or
+     * lost its queue meanwhile, the next start would be at a later end, and skip messages. */
     queue->begins_group = consumer->is_push && !consumer->is_broadcast;
     queue->reads_young_whole = queue->begins_group && consumer->start != REMOTING_START_TIMESTAMP;
+    queue->stores_start = !consumer->is_push && !consumer->is_broadcast &&
+                          consumer->has_subscription &&
+                          *cluster_view_format(op->base.broker->view) >= FORMAT_LOSSES;
 }
 
 static bool says_sql(const struct remoting_op *op)

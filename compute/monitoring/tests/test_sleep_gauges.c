@@ -49,7 +49,7 @@ static void expect_seconds(const char *name, uint64_t seconds)
 
 Test(sleep_gauges, lag_stays_and_ages_grow)
 {
-    fall_asleep((struct sleep_group){ 101, 201, 50, 7000, 3000, 0, 0, 0 });
+    fall_asleep((struct sleep_group){ 101, 201, 50, 7000, 3000, 0, 0, 0, 0 });
     cr_expect_eq(scrape("rocketmq_consumer_lag_messages{", OF_G), 50 * CR_SHARDS);
     expect_seconds("rocketmq_consumer_lag_latency{", 17);
     expect_seconds("rocketmq_consumer_queueing_latency{", 13);
@@ -68,7 +68,7 @@ Test(sleep_gauges, lag_stays_and_ages_grow)
 /* The consumers died with their messages: the alert has to fire for those, too. */
 Test(sleep_gauges, deliveries_become_ready)
 {
-    fall_asleep((struct sleep_group){ 101, 201, 0, 0, 0, 5, 15000, 55000 });
+    fall_asleep((struct sleep_group){ 101, 201, 0, 0, 0, 5, 15000, 55000, 0 });
     cr_expect_eq(scrape("rocketmq_consumer_inflight_messages{", OF_G), 5 * CR_SHARDS);
     expect_seconds("rocketmq_consumer_queueing_latency{", 0);
     compute_fixture_run_ms(&r, 30000);
@@ -94,7 +94,7 @@ static uint32_t listed_count(struct compute_node *node)
 
 Test(sleep_gauges, one_node_shows_it)
 {
-    fall_asleep((struct sleep_group){ 101, 201, 50, 0, 0, 0, 0, 0 });
+    fall_asleep((struct sleep_group){ 101, 201, 50, 0, 0, 0, 0, 0, 0 });
     compute_fixture_second(&r);
     compute_fixture_run_ms(&r, 1000);
     cr_expect_eq(listed_count(r.node) + listed_count(r.second.node), CR_SHARDS);

@@ -359,6 +359,7 @@ struct shard_pull {
     bool has_commit;        /* in, SHARED: commit_offset is committed once, before the pull */
     bool begins_group;      /* in, SHARED: a group without a position here gets `offset` as that */
     bool reads_young_whole; /* in, with begins_group: in a young queue, the position is 0 instead */
+    bool stores_start;      /* in, SHARED: as begins_group, for a consumer that polls by itself */
     uint32_t bytes_max;     /* in: of the answer, which has one message at least; 0: 4 MiB */
     struct group_id group;  /* in, SHARED and BROADCAST */
     uint64_t commit_offset;

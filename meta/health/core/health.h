@@ -7,6 +7,7 @@
 
 #include "meta/capacity/core/forecast.h"
 #include "meta/capacity/core/growth_alarm.h"
+#include "net/proto/loss.h"
 #include "net/proto/bucket.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/mirror_state.h"
@@ -137,6 +138,14 @@ struct health_mirror {
     struct mirror_states states;
 };
 
+/* A group that has lost messages of a topic, or is about to. */
+struct health_loss {
+    struct bytes instance, group;
+    char topic[NAME_BYTES_MAX + 1];
+    bool has_own_retention; /* the topic's is shorter than the instance's */
+    struct loss_alarm alarm;
+};
+
 /* A topic that needs to grow and may not. */
 struct health_held {
     const struct meta_instance *instance;
@@ -161,6 +170,8 @@ struct health_facts {
     uint32_t instance_count;
     const struct meta_group *paused_groups;
     uint32_t paused_count;
+    const struct health_loss *losses;
+    uint32_t loss_count;
     const struct health_shard *shards; /* by id */
     uint32_t shard_count;
     const struct meta_segment *segments;

@@ -80,6 +80,9 @@ void health_node_read(const struct probe *probe, struct health_node *node)
     node->detects[HEALTH_SHORT] = gauge(probe, "tidemq_meta_segments_short") != 0;
     node->detects[HEALTH_SHARD_CLOSED] = gauge(probe, "tidemq_compute_shards_closed_count") != 0;
     node->detects[HEALTH_SHARD_STALLED] = gauge(probe, "tidemq_compute_shards_stalled_count") != 0;
+    node->detects[HEALTH_EXPIRING] =
+        gauge(probe, "tidemq_compute_expiring_subscriptions_count") != 0;
+    node->detects[HEALTH_LOSING] = gauge(probe, "tidemq_compute_losing_subscriptions_count") != 0;
 }
 
 const struct health_node *health_node_of(const struct health_facts *facts, struct uuid uuid)

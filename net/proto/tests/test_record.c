@@ -294,7 +294,9 @@ Test(record, later_versions_round_trip)
 Test(record, what_no_owner_writes_is_refused)
 {
     static const struct record bad[] = { { .type = RECORD_AGE, .time_ms = 5, .kept_ms = 6 },
-        { .type = RECORD_FORGET }, { .type = RECORD_FORGET, .forget = { { 1 }, { 1 } } },
+        { .type = RECORD_FORGET }, { .type = RECORD_SKIP },
+        { .type = RECORD_SKIP, .skip = { { 1 }, { 1 }, .from = 4, .end = 6, .count = 3 } },
+        { .type = RECORD_SKIP, .skip = { { 1 }, { 1 }, .kind = 3, .end = 6, .count = 1 } },
         { .type = RECORD_MOVE }, { .type = RECORD_METER, .meter.rules = { 0, 5 } },
         { .type = RECORD_METER, .meter.rules = { 4096, 0 } } };
 

@@ -7,6 +7,7 @@
 #include "net/proto/access_rule.h"
 #include "net/proto/ask.h"
 #include "net/proto/enrol.h"
+#include "net/proto/loss.h"
 #include "tools/admin/admin.h"
 #include "tools/admin/cluster/audit_details.h"
 #include "tools/admin/cluster/cluster_json.h"
@@ -55,6 +56,12 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
     else if (type == EVENTS_GROUP_FILTERS_DIFFER)
         SAY("the group's consumers poll topic %.*s with %" PRIu64 " different filters",
             ADMIN_TEXT(record->detail), record->to);
+    else if (type == EVENTS_GROUP_MESSAGES_LOST)
+        SAY("the group of instance %.*s lost %s%" PRIu64
+            " unfinished messages of topic %.*s (cause: %s)",
+            ADMIN_TEXT(record->instance), record->from % 2 != 0 ? "at most " : "", record->to,
+            ADMIN_TEXT(record->detail),
+            loss_cause_name((enum loss_cause)u64_min(record->from / 2, LOSS_CAUSES)));
     else if (type == EVENTS_LEADER_CHANGED)
         SAY("the node is the leader in term %" PRIu64, record->to);
     else if (type == EVENTS_CLUSTER_FORMAT)

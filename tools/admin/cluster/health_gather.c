@@ -12,6 +12,7 @@
 #include "tools/admin/cluster/admin_shard.h"
 #include "tools/admin/cluster/admin_storage.h"
 #include "tools/admin/cluster/core/rollout.h"
+#include "tools/admin/cluster/health_losses.h"
 #include "tools/admin/cluster/health_mirrors.h"
 #include "tools/admin/cluster/lost_blocks.h"
 
@@ -436,4 +437,5 @@ void health_gather(struct admin_meta *meta, struct health_facts *out)
     ask_about_bucket(meta, nodes, out);
     ask_for_losses(meta, shards, out);
     health_mirrors_gather(meta, NODE_MS, out);
+    health_losses_gather(meta, NODE_MS, out);
 }

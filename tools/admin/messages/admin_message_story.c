@@ -5,6 +5,7 @@
 #include "net/proto/transaction.h"
 #include "tools/admin/messages/admin_message_find.h"
 #include "tools/admin/messages/core/story.h"
+#include "tools/admin/tenants/admin_group_query.h"
 
 #define DETAIL_BYTES 512
 
@@ -18,6 +19,7 @@ struct telling {
     struct story story;
     struct shard_standing *standings;
     uint32_t standing_count;
+    struct loss_table accounts; /* they say how each group reads; empty if that is not needed */
     uint64_t
         to_ms; /* the end of --time; 0: none. It picks the message, and does not cut its life */
     struct topic_id topic; /* of --topic, which does the same; 0: any */
@@ -127,6 +129,18 @@ static void early_text(
         (void)text_format(out, DETAIL_BYTES, "by %s", by);
 }
 
+static const char *skip_text(const struct story_event *event)
+{
+    static const char *const texts[] = {
+        [RECORD_SKIP_EXPIRED] = "the message expired before the group had finished it",
+        [RECORD_SKIP_PURGED] = "the message was purged before the group had finished it",
+        [RECORD_SKIP_RESET] = "a reset skipped the message before the group had finished it",
+        [RECORD_SKIP_EARLIER] = "the group began to read after this message",
+    };
+
+    return api_json_word(texts, ARRAY_COUNT(texts), event->skip_kind);
+}
+
 static void detail_text(const struct story_event *event, const char *place, char *out)
 {
     char until[TEXT_TIME_BYTES];
@@ -167,6 +181,12 @@ static void detail_text(const struct story_event *event, const char *place, char
         (void)text_format(out, DETAIL_BYTES, "to offset %" PRIu64 ", %s", event->from.offset,
             event->from.offset > event->place.offset ? "which is after this message"
                                                      : "so the group can receive this message");
+        return;
+    case STORY_SKIPPED:
+        (void)text_format(out, DETAIL_BYTES, "%s%s", skip_text(event),
+            (event->skip_flags & RECORD_SKIP_IS_BOUND) != 0
+                ? ", unless its filter rejects the message, or it had read and not committed it"
+                : "");
         return;
     case STORY_MOVED:
         (void)text_format(out, DETAIL_BYTES, "the shard moved from %s, epoch %" PRIu64,
@@ -215,6 +235,23 @@ static struct json_value *event_json(const struct telling *telling, const struct
     return object;
 }
 
+/* Explains an offset that is past the message, although no event has ended it for the group. */
+static const char *passed_text(
+    const struct telling *telling, const struct search_standing *standing)
+{
+    const struct loss_row *account =
+        loss_table_find(&telling->accounts, standing->place.topic, standing->group);
+    uint64_t traits = account == NULL ? 0 : account->traits;
+
+    if (telling->is_late)
+        return "the search ran out of time before it found the reason";
+    if (traits == (LOSS_RECEIVES | LOSS_FILTERS))
+        return "the group's filter has rejected it";
+    if ((traits & LOSS_COMMITS) != 0)
+        return "a classic or pull consumer has read it, or its filter has rejected it";
+    return "a classic or pull consumer has read it, or it was skipped";
+}
+
 /* Returns the state's word. */
 static const char *standing_text(
     const struct telling *telling, const struct shard_standing *at, char *detail)
@@ -243,11 +280,10 @@ static const char *standing_text(
     case SEARCH_DONE:
         break;
     }
-    if (end != NULL)
+    if (end != NULL && end->kind != STORY_SKIPPED)
         return story_word(end->kind);
     (void)text_format(detail, DETAIL_BYTES, "the group's offset is past it: %s",
-        telling->is_late ? "the search ran out of time before it found the reason"
-                         : "a classic or pull consumer has read it, or it was skipped");
+        end != NULL ? skip_text(end) : passed_text(telling, standing));
     return "passed";
 }
 
@@ -364,6 +400,22 @@ static int story_find(struct telling *telling, struct admin_search *search)
     return ADMIN_DONE;
 }
 
+/* Without the accounts, the story only says less about a group that has passed the message. */
+static void accounts_read(struct telling *telling)
+{
+    for (uint32_t i = 0; !telling->is_late && i < telling->standing_count; i++) {
+        const struct shard_standing *at = &telling->standings[i];
+
+        if (at->standing.state != SEARCH_DONE ||
+            story_end_of(&telling->story, at->shard, &at->standing) != NULL)
+            continue;
+        if (admin_group_losses_ask(telling->admin->service, (struct group_id){ 0 },
+                at->standing.place.topic, "message story", &telling->accounts) != ADMIN_DONE)
+            telling->admin->error.code = ADMIN_DONE;
+        return;
+    }
+}
+
 int admin_message_tell(struct admin *admin, const struct admin_args *args, struct json_value **out,
     const char **why_no_group)
 {
@@ -382,11 +434,13 @@ int admin_message_tell(struct admin *admin, const struct admin_args *args, struc
         admin->mem, SEARCH_STANDINGS_MAX * sizeof(*telling.standings));
     int code = story_find(&telling, &search);
     if (code == ADMIN_DONE) {
+        accounts_read(&telling);
         *out = story_json(&telling);
         *why_no_group = no_standing_text(&telling);
         code = admin_search_check(&search, code);
     }
     story_deinit(&telling.story);
+    loss_table_free(&telling.accounts, admin->mem);
     mem_free(admin->mem, telling.standings);
     return code;
 }

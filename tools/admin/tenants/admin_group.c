@@ -104,8 +104,32 @@ static int update(struct admin *admin, const struct admin_args *args, struct jso
     return ADMIN_DONE;
 }
 
-static const struct admin_flag delete_flags[] = { ADMIN_FLAG_IF_STANDBY, ADMIN_FLAG_INSTANCE,
-    { 0 } };
+static const struct admin_flag delete_flags[] = {
+    ADMIN_FLAG(TEXT, "topic", "NAME",
+        "keep the group, and delete only its offsets in this topic, which it no longer reads",
+        .is_http = true),
+    ADMIN_FLAG_IF_STANDBY,
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
+};
+
+static int unsubscribe(struct admin *admin, const struct admin_args *args,
+    const struct meta_row *row, struct json_value **out)
+{
+    struct json_value *object = group_json(&admin->service->view, row);
+    struct admin_group_query query;
+
+    admin_group_query_init(&query, admin->service, &row->group);
+    int code = admin_group_query_narrow(&query, args);
+    if (code == ADMIN_DONE)
+        code = admin_group_unsubscribe(&query, object);
+    arena_deinit(&query.arena);
+    if (code == ADMIN_DONE)
+        *out = object;
+    else
+        json_release(object);
+    return code;
+}
 
 static int remove_one(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
@@ -113,6 +137,8 @@ static int remove_one(struct admin *admin, const struct admin_args *args, struct
 
     ADMIN_TRY(admin_kind_check_standby(admin, args, &groups));
     ADMIN_TRY(admin_kind_find(admin, args, &command.row));
+    if (admin_args_has(args, "topic"))
+        return unsubscribe(admin, args, &command.row, out);
     return admin_kind_change(admin->service, &groups, &command, args->words[0], "deleted", out);
 }
 
@@ -199,6 +225,6 @@ const struct admin_command admin_group_pause = ADMIN_COMMAND("group", "pause", "
 const struct admin_command admin_group_resume = ADMIN_COMMAND("group", "resume", "NAME",
     "Deliver messages to a paused group again", "tidectl group resume billing", admin_kind_flags, 1,
     1, .kind = &groups, .run = pause_or_resume);
-const struct admin_command admin_group_delete =
-    ADMIN_COMMAND("group", "delete", "NAME", "Delete a group and its offsets",
-        "tidectl group delete billing", delete_flags, 1, 1, .kind = &groups, .run = remove_one);
+const struct admin_command admin_group_delete = ADMIN_COMMAND("group", "delete", "NAME [--topic T]",
+    "Delete a group and its offsets, or only its offsets in one topic",
+    "tidectl group delete billing", delete_flags, 1, 1, .kind = &groups, .run = remove_one);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "net/proto/group.h"
+#include "net/proto/loss.h"
 #include "tools/admin/admin_ask.h"
 #include "tools/admin/admin_command.h"
 #include "tools/admin/tenants/client_survey.h"
@@ -57,6 +58,18 @@ int admin_group_queues_put(
 /* The half of that function that needs no cluster. It sorts the clients. */
 struct json_value *admin_group_queues_json(const struct admin_group_query *query,
     const struct json_value *object, struct client_survey *survey);
+
+/* admin_group_losses.c */
+/* Adds the shards' rows of that group and topic to `out`, which the caller frees. 0 stands for any.
+ * Before format 21 there are none. */
+int admin_group_losses_ask(struct admin_meta *meta, struct group_id group, struct topic_id topic,
+    const char *what, struct loss_table *out);
+/* Puts the group's lost messages into "lost" and "losses". */
+int admin_group_losses_put(struct admin_group_query *query, struct json_value *object);
+
+/* admin_group_unsubscribe.c: removes the query's only topic from the group, for `group delete
+ * --topic`. It adds the outcome to the group's settings in `object`. */
+int admin_group_unsubscribe(struct admin_group_query *query, struct json_value *object);
 
 /* admin_group_show.c: adds the lag and the members to the group's settings in `object`. */
 int admin_group_show_state(

@@ -187,6 +187,7 @@ static int gather(struct admin_group_query *query, struct json_value *object)
 
     ADMIN_TRY(code); /* a silent shard has used up the time already */
     ADMIN_TRY(put_unhandled(query, object));
+    ADMIN_TRY(admin_group_losses_put(query, object));
     put_filters(query, object);
     ADMIN_TRY(admin_group_members_classic(query, object));
     ADMIN_TRY(admin_group_members_locks(query, object));

@@ -151,6 +151,17 @@ function queuesOf({ topics = [], assignments = [] }) {
   return [...queues.values()];
 }
 
+const causeWord = (cause) => wordOf({ retention: t('The retention ended'), purge: t('A purge'), reset: t('A reset') }, cause);
+
+const lossesCard = ({ losses = [] }) => losses.length > 0 && card('losses-card', t('Lost messages'), null,
+  note(t('These messages were removed or skipped before the group had finished them.')),
+  table({
+    id: 'losses', prefix: 'losses', rows: losses, key: ({ topic, cause }) => `${topic} ${cause}`, sort: 'lastAgeMs',
+    columns: [column.topic(), { name: 'cause', title: t('Cause'), format: causeWord },
+      { name: 'count', title: t('Messages'), isNumber: true, cell: (loss) => (loss.upperBound ? t('at most {n}', { n: count(loss.count) }) : count(loss.count)) },
+      { name: 'lastAgeMs', title: t('Time since the last loss'), isNumber: true, format: duration }],
+  }));
+
 function positionCards(group) {
   const { topics = [], complete } = group, queues = queuesOf(group);
   const counts = [column.lag(), column.age(), { name: 'ready', title: t('Ready'), isNumber: true, isMinor: true }, { name: 'inflight', title: t('In flight'), isNumber: true, isMinor: true }];
@@ -182,7 +193,7 @@ export const render = (group) => [
     tile('members', t('Members'), count(group.members?.length), t('of both protocols')),
     deadLetterTile(group, link('dead-letters', group.group, t('Show them')))),
   h('div.halves.even', null, history('lag', t('Lag'), 'lag', 'sent'), history('age', t('Age of lag'), 'lagMs', 'nodes', duration)),
-  membersCard(group), positionCards(group),
+  lossesCard(group), membersCard(group), positionCards(group),
   card('settings', t('Settings'), null, facts([t('Attempts'), count(group.maxAttempts)], [t('Retry schedule'), group.retry],
     [t('Limit on receives'), group.maxReceiveTps > 0 ? `${count(group.maxReceiveTps)} TPS` : t('none')],
     [t('Longest processing time'), duration(group.maxRenewMs)], [t('Lite topics'), group.lite], [t('Created'), time(group.created)])),

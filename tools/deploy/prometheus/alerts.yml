@@ -332,6 +332,25 @@ groups:
         annotations:
           summary: "Messages of topic {{ $labels.topic }} have waited more than five minutes for group {{ $labels.consumer_group }} of instance {{ $labels.instance_id }}."
           runbook: docs/operating/runbooks/messages.md#a-consumer-group-falls-behind
+      - alert: TideMQUnreadMessagesExpire
+        # It has no waiting period, because a retention may be as short as a minute.
+        expr: max by (cluster, instance_id, consumer_group, topic) (tidemq_compute_unread_age_percent) >= 50
+        labels: {severity: warning}
+        annotations:
+          summary: "Unread messages of group {{ $labels.consumer_group }} in topic {{ $labels.topic }} of instance {{ $labels.instance_id }} have used up half of their retention."
+          runbook: docs/operating/runbooks/messages.md#a-group-loses-messages
+      - alert: TideMQGroupLostMessages
+        expr: min by (cluster, instance_id, consumer_group, topic) (tidemq_compute_last_loss_age_seconds{cause="retention"}) < 900
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages of topic {{ $labels.topic }} expired before group {{ $labels.consumer_group }} of instance {{ $labels.instance_id }} had finished them."
+          runbook: docs/operating/runbooks/messages.md#a-group-loses-messages
+      - alert: TideMQGroupSkippedMessages
+        expr: min by (cluster, instance_id, consumer_group, topic, cause) (tidemq_compute_last_loss_age_seconds{cause!="retention"}) < 900
+        labels: {severity: info}
+        annotations:
+          summary: "A {{ $labels.cause }} has taken messages of topic {{ $labels.topic }} that group {{ $labels.consumer_group }} of instance {{ $labels.instance_id }} had not finished."
+          runbook: docs/operating/runbooks/messages.md#a-group-loses-messages
   - name: tidemq-mirrors
     rules:
       - alert: TideMQMirrorLags

@@ -326,6 +326,23 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQGroupLags"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQGroupLags",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: UnreadMessagesExpire
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_unread_age_percent{cluster="c",instance="a",consumer_group="g"}', values: 49x30 50x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQUnreadMessagesExpire"})', exp_samples: []}
+      - {eval_time: 40m, expr: 'count(ALERTS{alertname="TideMQUnreadMessagesExpire",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: GroupLostMessages and GroupSkippedMessages, by the cause and for 15 minutes
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_last_loss_age_seconds{cluster="c",instance="a",consumer_group="g",cause="retention"}', values: 0+60x60}
+      - {series: 'tidemq_compute_last_loss_age_seconds{cluster="c",instance="a",consumer_group="g",cause="reset"}', values: _x29 0+60x30}
+    promql_expr_test:
+      - {eval_time: 5m, expr: 'count(ALERTS{alertname="TideMQGroupLostMessages",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+      - {eval_time: 5m, expr: 'count(ALERTS{alertname="TideMQGroupSkippedMessages"})', exp_samples: []}
+      - {eval_time: 35m, expr: 'count(ALERTS{alertname="TideMQGroupLostMessages"})', exp_samples: []}
+      - {eval_time: 35m, expr: 'count(ALERTS{alertname="TideMQGroupSkippedMessages",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: MirrorLags, once for an instance, and no longer after the switch
     interval: 1m
     input_series:

@@ -2,6 +2,7 @@
 #include "compute/shard/core/admin/core_gauges.h"
 
 #include "compute/shard/core/admin/core_handled.h"
+#include "compute/shard/core/loss/core_unread.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/state/footprint.h"
 #include "compute/shard/core/state/timer_page.h"
@@ -133,7 +134,7 @@ static bool add_groups(struct snapshot *snapshot, bool with_lag)
 
     for (uint32_t i = 0; i < state->queue_count; i++) {
         for (uint32_t k = 0; k < state->queues[i]->group_count; k++) {
-            const struct consumption *group = state->queues[i]->groups[k];
+            struct consumption *group = state->queues[i]->groups[k];
             const struct group_queue row = core_group_guess(snapshot->core, group);
 
             if ((group_queue_lag(&row) > 0) != with_lag)
@@ -145,6 +146,9 @@ static bool add_groups(struct snapshot *snapshot, bool with_lag)
             pair->inflight += row.inflight;
             pair->lag_ms = u64_max(pair->lag_ms, row.lag_ms);
             pair->ready_ms = u64_max(pair->ready_ms, row.ready_ms);
+            if (with_lag && shard_core_format(snapshot->core) >= FORMAT_LOSSES)
+                pair->unread_ms =
+                    u64_max(pair->unread_ms, core_unread_age_ms(snapshot->core, group));
             if (row.inflight > 0 && group->unacked_count > 0)
                 add_deliveries(snapshot->core, pair, group);
         }
@@ -190,11 +194,22 @@ static bool add_waiting(struct snapshot *snapshot, const struct shard_queue *que
     return true;
 }
 
+static void losses_encode(const struct shard_core *core, struct bill_buffer *out)
+{
+    for (uint32_t i = 0; i < core->state.accounts.count; i++) {
+        const struct loss_row row = account_row(&core->state.accounts.at[i], core->now_ms);
+
+        if (loss_total(&row) > 0)
+            BILL_PUT(out, BILL_GAUGES_LOSS, row);
+    }
+}
+
 static bool snapshot_encode(const struct snapshot *snapshot, struct bill_buffer *out)
 {
     BILL_PUT(out, BILL_GAUGES, snapshot->head);
     for (uint32_t i = 0; i < snapshot->topic_count; i++)
         BILL_PUT(out, BILL_GAUGES_TOPIC, snapshot->topics[i]);
+    losses_encode(snapshot->core, out);
     for (uint32_t i = 0; i < snapshot->pair_count; i++) {
         if (has_lag(&snapshot->pairs[i]))
             BILL_PUT(out, BILL_GAUGES_GROUP, snapshot->pairs[i]);

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/ops/core_read.h"
 #include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/state/resent_queue.h"
@@ -13,7 +14,6 @@
 #define STEP_COST           CORE_ASK_TURN_COST /* a queue costs at least 1 */
 #define WALK_COST           16u
 #define DELIVERIES_PER_COST 64u
-#define HEAD_BYTES_MAX      50u
 #define QUEUES_BYTES_MAX    (STEP_COST * 25u)
 
 static_assert(sizeof(struct purge_request) == 24, "it travels as it is");
@@ -29,26 +29,16 @@ struct step {
 
 static void step_write(struct shard_core *core, const struct step *step)
 {
-    uint8_t content[HEAD_BYTES_MAX + QUEUES_BYTES_MAX];
+    uint8_t content[REMOVAL_HEAD_BYTES_MAX + QUEUES_BYTES_MAX];
     struct writer out = writer_make(content, sizeof(content));
 
-    writer_varint(&out, step->mark.topic.value);
-    writer_varint(&out, step->mark.before_ms);
-    writer_varint(&out, step->mark.position);
-    writer_varint(&out, step->free_below);
-    writer_varint(&out, step->free_share);
+    removal_head_encode(&out, &step->mark, step->free_below, step->free_share);
     if (step->queues.used_bytes > 0)
         writer_bytes(&out, writer_slice(&step->queues));
     ASSERT(!step->queues.failed);
     ASSERT(!out.failed);
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_REMOVE, .pages = writer_slice(&out) });
-}
-
-void core_purge_restate(struct shard_core *core)
-{
-    for (uint32_t i = 0; i < core->state.removals.count; i++)
-        step_write(core, &(struct step){ .mark = core->state.removals.at[i] });
 }
 
 /* ---- one queue ------------------------------------------------------------------------------- */
@@ -169,6 +159,9 @@ static void cut_queue(struct shard_core *core, struct purge_pass *pass,
         newly_spared_count =
             u32_max(newly_spared_count, count - consumption_count_below(group, queue->min_offset));
         step->cost += 1 + count / DELIVERIES_PER_COST;
+        if (pass->kind != PURGE_PLAN)
+            core_loss_remove(
+                core, group, pass->kind == PURGE_ORDER ? LOSS_PURGE : LOSS_RETENTION, offset);
     }
     pass->counts.removed_count += offset - queue->min_offset;
     pass->counts.newer_count += queue->next_offset - offset;
@@ -265,6 +258,8 @@ enum status core_purge_step(
 
     ASSERT_IF(pass->kind != PURGE_PLAN, pass->request.before_ms <= core->now_ms);
     wait->load_position = SHARD_NO_POSITION;
+    if (pass->kind != PURGE_PLAN)
+        core_loss_place(core);
     enum status status = cut_queues(core, pass, &step, wait);
     if (status == STATUS_OK)
         free_bytes(core, pass, &step);

@@ -34,5 +34,3 @@ MUST_USE enum status core_purge_step(
     struct shard_core *core, struct purge_pass *pass, struct shard_waiter *wait);
 /* Returns a time before which an expiry would remove nothing from the queue, or UINT64_MAX. */
 uint64_t core_purge_oldest_ms(const struct shard_queue *queue);
-/* Repeats the topics' marks after the BEGIN of a checkpoint. */
-void core_purge_restate(struct shard_core *core);

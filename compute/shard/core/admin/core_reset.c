@@ -14,6 +14,7 @@
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/admin/resent_reset.h"
@@ -261,6 +262,8 @@ static void position_write(struct shard_core *core, struct ask_work *work,
     (void)core_ask_spend(work, open_count / MESSAGES_PER_COST);
     work->has_written = true;
     core_lite_cancel_start(core, group);
+    if (!move->holds_copies)
+        core_loss_reset(core, group, offset);
     struct record record = { .type = RECORD_RESET,
         .offset = { resetting->reset.group, move->topic, move->queue, offset, true } };
     (void)shard_core_write(core, &record);
@@ -325,6 +328,8 @@ static void copies_count(
     const struct group_queue row = core_group_counts(core, group->queue, group);
     sum_add(work, resetting, move, group_queue_lag(&row), move->copies->kept_count);
     move->is_counted = true;
+    if (resetting->is_order)
+        core_loss_reset(core, group, target_of(group->queue, move));
 }
 
 static enum status move_all(
@@ -333,6 +338,8 @@ static enum status move_all(
     if (!resetting->is_moving) /* a small reset must not be split by what the other phases spent */
         work->turn_cost = 0;
     resetting->is_moving = true;
+    if (resetting->is_order)
+        core_loss_place(core);
     if (resetting->is_order)
         shard_core_close(core); /* a RESET begins a block: see core_group.h */
     for (; resetting->moved_count < resetting->count; resetting->moved_count++) {

@@ -5,6 +5,7 @@
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "net/proto/inspect.h"
 
 #define MESSAGES_PER_COST 8u /* that a RESET takes back; see core_ask_spend() */
@@ -52,6 +53,7 @@ static void write_position(struct shard_core *core, struct ask_work *work,
     (void)core_ask_spend(work, 1 + (group == NULL ? 0 : group->unacked_count / MESSAGES_PER_COST));
     work->has_written = true;
     core_lite_cancel_start(core, group);
+    core_loss_reset(core, group, offset);
     struct record record = { .type = RECORD_RESET,
         .offset = { seeking->group, seeking->topic, seek->queue, offset, true } };
     (void)shard_core_write(core, &record);

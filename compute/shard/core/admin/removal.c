@@ -79,6 +79,16 @@ bool removal_covers(const struct shard_state *state, const struct record_message
     return message->offset < queue->min_offset;
 }
 
+void removal_head_encode(
+    struct writer *out, const struct removal_mark *mark, uint64_t free_below, uint64_t free_share)
+{
+    writer_varint(out, mark->topic.value);
+    writer_varint(out, mark->before_ms);
+    writer_varint(out, mark->position);
+    writer_varint(out, free_below);
+    writer_varint(out, free_share);
+}
+
 /* ---- the fold -------------------------------------------------------------------------------- */
 
 static enum status fold_queue(struct shard_state *state, struct topic_id topic, struct reader *in)

@@ -18,6 +18,8 @@
 
 #include "net/proto/record.h"
 
+#define REMOVAL_HEAD_BYTES_MAX 50u
+
 struct shard_state;
 
 /* Tells searches which records without a queue offset are removed: the earlier records of delayed
@@ -40,6 +42,9 @@ const struct removal_mark *removal_find(const struct removal_marks *marks, struc
 void removal_trim(struct removal_marks *marks, uint64_t position);
 /* Lowers the marks after the log's time was set back to `time_ms`. */
 void removal_set_back(struct removal_marks *marks, uint64_t time_ms);
+/* Writes the part of a record's content that comes before its queues. */
+void removal_head_encode(
+    struct writer *out, const struct removal_mark *mark, uint64_t free_below, uint64_t free_share);
 /* Folds a record's content. Returns INVALID if it does not fit the state. */
 MUST_USE enum status removal_fold(struct shard_state *state, struct bytes content);
 /* Returns true if the message is removed, and no group has a delivery of it. For a timer or a half

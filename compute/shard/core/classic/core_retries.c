@@ -6,6 +6,7 @@
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/mirror/core_dormant.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/ops/core_send.h"
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/resent_queue.h"
@@ -233,7 +234,7 @@ static enum status copy_move(struct shard_core *core, struct moving *moving)
     arena_init(&arena, core->mem, LISTS_BYTES_MAX);
     enum status status =
         record_message_decode(core_find_body(&moving->cursor), &arena, &record.message);
-    if (status == STATUS_OK && message->store_time_ms >= shard_core_expired_ms(core) &&
+    if (status == STATUS_OK && message->store_time_ms >= core_loss_uncounted_ms(core) &&
         !core_search_is_done(core, moving->from, message->offset, order_key(message)))
         status = copy_append(core, moving, &record);
     arena_deinit(&arena);
@@ -270,8 +271,11 @@ static enum status move(struct shard_core *core, struct moving *moving)
 {
     struct consumption *from = moving->from;
     const struct shard_queue *queue = from->queue;
-    uint64_t first = consumption_committed(from);
+    struct message_walk walk = { 0 };
 
+    /* If this needs a block, so does the move below. An expired copy that is moved does no harm. */
+    (void)core_loss_expire(core, from, &walk);
+    uint64_t first = consumption_committed(from);
     moving->at = first;
     moving->cursor = core_find_from(queue, first);
     if (first >= from->read_offset)

@@ -9,6 +9,7 @@
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/ops/core_read.h"
 #include "compute/shard/core/classic/core_lock.h"
 #include "compute/shard/core/state/lane_set.h"
@@ -129,6 +130,7 @@ static struct core_use *use_touch(
         if (HASH_COUNT(core->uses) >= CORE_USE_COUNT_MAX)
             return NULL;
         use = use_add(core, group, topic, queue);
+        core_loss_subscribe(core, topic, group, LOSS_COMMITS);
         if (shard_state_queue(&core->state, topic, queue_resent(group)) != NULL)
             core_park_wake(core, topic_retry(group), 0); /* see core_retries_to_pulls() */
     }
@@ -157,7 +159,7 @@ void core_use_on_moved(struct shard_core *core, const struct record_offset *move
         group->moved_mark = shard_core_position(core) + 1;
     if (use == NULL || !is_reset)
         return;
-    use->read_offset = use->read_position = use->floor_offset = 0;
+    use->read_offset = use->read_position = use->floor_offset = use->empty_from = 0;
     use->is_turned_back = false;
     core_park_wake(core, moved->topic, moved->queue);
 }
@@ -224,6 +226,38 @@ void core_use_set_back(struct shard_core *core, uint64_t back_ms)
 
 /* ---- commits and pulls ----------------------------------------------------------------------- */
 
+void core_use_pass_filtered(struct shard_core *core, const struct core_use *use)
+{
+    if (use->empty_from >= use->read_offset || !core_loss_is_counted(core))
+        return;
+    const struct consumption *group = position_of(core, use->key);
+    if (group == NULL || (group->marks & RECORD_MARK_RESET) != 0)
+        return;
+    uint64_t from = consumption_committed(group);
+    if (from < use->empty_from || from >= use->read_offset ||
+        use->read_offset > group->queue->next_offset)
+        return;
+    (void)shard_core_write(
+        core, &(struct record){ .type = RECORD_SKIP,
+                  .skip = { .group = group->group,
+                      .topic = group->queue->topic,
+                      .queue = group->queue->queue,
+                      .kind = RECORD_SKIP_FILTERED,
+                      .from = group->filtered_from != 0 ? group->filtered_from - 1 : from,
+                      .end = use->read_offset } });
+    core->pull_commit_count++; /* losing the record costs only another pass of the filter */
+}
+
+/* The consumer does not know that the position has passed filtered messages, and repeats a commit
+ * from before them. */
+static bool is_before_filtered(
+    const struct core_use *use, const struct consumption *group, uint64_t offset)
+{
+    return group->filtered_from != 0 && (offset + 1 == group->filtered_from ||
+                                            (offset >= use->empty_from && offset < group->next &&
+                                                group->next <= use->read_offset));
+}
+
 /* Sets the position of a queue that is in use. It writes no record if that changes nothing, or if
  * a reset is pending. */
 static enum status commit(
@@ -241,11 +275,13 @@ static enum status commit(
     if (group != NULL) {
         uint64_t before = consumption_committed(group);
 
-        if (offset == before || offset < use->floor_offset)
+        if (offset == before || offset < use->floor_offset ||
+            is_before_filtered(use, group, offset))
             return STATUS_OK;
         if ((group->marks & RECORD_MARK_RESET) != 0 && !BUG(core, commit_overrides_reset))
             return STATUS_OK;
         core->ack_count += offset - u64_min(offset, before);
+        core_loss_seek(core, group, offset);
     }
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_OFFSET,
@@ -253,6 +289,7 @@ static enum status commit(
     core->pull_commit_count += may_linger;
     marks_change(core, position_of(core, use->key), RECORD_MARK_USED, 0);
     use->commit_end = shard_core_position(core) + 1;
+    core_use_pass_filtered(core, use);
     return STATUS_OK;
 }
 
@@ -285,12 +322,24 @@ enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op
     return STATUS_OK;
 }
 
+/* Gives the group its first position, where its consumer starts to pull. */
+static enum status begin(struct shard_core *core, struct core_use *use, uint64_t offset)
+{
+    bool is_first = position_of(core, use->key) == NULL;
+
+    use->empty_from = use->read_offset;
+    TRY(commit(core, use, offset, false));
+    if (is_first)
+        core_loss_begin(core, position_of(core, use->key));
+    return STATUS_OK;
+}
+
 enum status core_use_begin_group(
     struct shard_core *core, const struct shard_pull *op, uint64_t offset)
 {
     struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
 
-    return use == NULL ? STATUS_OVERLOAD : commit(core, use, offset, false);
+    return use == NULL ? STATUS_OVERLOAD : begin(core, use, offset);
 }
 
 /* A push consumer reads ahead, so it may pull at the new position while it still works on older
@@ -316,7 +365,7 @@ static enum status turn_back_if_stale(
     uint64_t first = queue == NULL ? 0 : queue->min_offset;
     if (op->offset <= first || !core_read_is_young(core, queue))
         return STATUS_OK;
-    TRY(commit(core, use, first, false));
+    TRY(begin(core, use, first));
     marks_change(core, position_of(core, use->key), RECORD_MARK_RESET, 0);
     return STATUS_OK;
 }
@@ -336,8 +385,8 @@ enum status core_use_pull(
     /* A later step must not commit again: a newer commit may have come while the pull waited. */
     if (op->has_commit && (is_first || BUG(core, pull_commits_again)))
         TRY(commit(core, use, op->commit_offset, true));
-    if (op->begins_group && position_of(core, use->key) == NULL)
-        TRY(commit(core, use, op->offset, false));
+    if ((op->begins_group || op->stores_start) && position_of(core, use->key) == NULL)
+        TRY(begin(core, use, op->offset));
     const struct consumption *group = position_of(core, use->key);
     if (group == NULL || (group->marks & RECORD_MARK_RESET) == 0)
         return STATUS_OK;

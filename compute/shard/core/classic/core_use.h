@@ -26,8 +26,10 @@ struct core_use {
     /* Where the last pull stopped: the messages from `read_offset` on are in the blocks from
      * `read_position` on. Both are 0 after a reset. */
     uint64_t read_offset, read_position;
-    bool is_turned_back; /* a pull has been told of the pending reset */
-    bool is_inherited;   /* the use began at a mirror's position, and has had no pull yet */
+    uint64_t empty_from;  /* the pulls gave no message from this offset to `read_offset` */
+    uint64_t counted_end; /* see core_loss_pull() */
+    bool is_turned_back;  /* a pull has been told of the pending reset */
+    bool is_inherited;    /* the use began at a mirror's position, and has had no pull yet */
     /* Where the last reset has moved the group; 0 after a pull below that. A lite pull consumer
      * repeats its old commit until it gets a new message, so lower commits are dropped. */
     uint64_t floor_offset;
@@ -71,6 +73,10 @@ MUST_USE enum status core_use_begin_group(
  * INVALID: the consumer has not followed a pending reset, which is to *position. OVERLOAD. */
 MUST_USE enum status core_use_pull(
     struct shard_core *core, const struct shard_pull *op, bool is_first, uint64_t *position);
+/* Moves the group's position past messages that its pulls have not given, if the consumer has
+ * committed all earlier ones. A lite pull consumer commits only what it has got, so it would keep a
+ * lag after each message that its filter rejects. */
+void core_use_pass_filtered(struct shard_core *core, const struct core_use *use);
 /* A SHARED pull parks, or is no longer parked. */
 void core_use_park(struct shard_core *core, const struct shard_pull *op, bool is_parked);
 /* Somebody other than its classic consumers has just written this position of a group. */

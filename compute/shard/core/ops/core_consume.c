@@ -12,6 +12,7 @@
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_judge.h"
 #include "compute/shard/core/ops/core_lite.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/ops/core_order.h"
 #include "compute/shard/core/ops/core_plan.h"
 #include "compute/shard/core/ops/core_priority.h"
@@ -140,6 +141,7 @@ static enum status group_start(
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_OFFSET,
                   .offset = { op->group, op->topic, queue->queue, offset, false } });
+    core_loss_begin(core, shard_state_group(queue, op->group));
     return STATUS_OK;
 }
 
@@ -529,6 +531,32 @@ static uint32_t first_queue(const struct shard_core *core, const struct receive_
     return first;
 }
 
+/* Moves the group past its expired messages. Returns false if that needs another call. */
+static bool pass_expired(
+    struct shard_core *core, struct receive_work *work, struct consumption *group)
+{
+    const struct shard_queue *queue = group->queue;
+    struct message_walk walk = has_walk(work, queue) ? work->walk : (struct message_walk){ 0 };
+
+    if (walk.offset != group->next && group->next >= group->read_offset &&
+        consumption_committed(group) == group->next)
+        walk = (struct message_walk){ group->next, group->read_position };
+    if (core_loss_expire(core, group, &walk) == STATUS_OK)
+        return true;
+    if (walk.offset == group->next) {
+        group->read_offset = walk.offset;
+        group->read_position = walk.position;
+    }
+    if (shard_core_block(core, walk.position) != NULL) {
+        work->has_more = true;
+        return false;
+    }
+    if (shard_core_unreadable(core, walk.position) != STATUS_AGAIN)
+        return true; /* the group's other messages may be readable */
+    core_plan_miss(core, work, queue, group, walk.offset, walk.position);
+    return false;
+}
+
 void core_receive_take(struct shard_core *core, struct receive_work *work,
     struct shard_queue *queue, enum consumption_kind kind)
 {
@@ -537,6 +565,8 @@ void core_receive_take(struct shard_core *core, struct receive_work *work,
     if (group == NULL || !core_plan_may_take(work))
         return; /* it could not start, or was deleted while a block was loaded */
     if (core_use_holds(core, group))
+        return;
+    if (core_loss_may_expire(group, work->retained_ms) && !pass_expired(core, work, group))
         return;
     enum status status = take_from_queue(core, work, group, kind);
     if (group->aside != NULL)
@@ -612,6 +642,12 @@ static bool take_cold(struct shard_core *core, struct receive_work *work)
            !(work->waits_for_fresh && core_backlog_steer(core, work));
 }
 
+static void subscribe(struct shard_core *core, const struct receive_work *work)
+{
+    core_loss_subscribe(core, work->op->topic, work->op->group,
+        LOSS_RECEIVES | (work->filter_id != 0 ? LOSS_FILTERS : 0));
+}
+
 /* AGAIN: nothing is taken yet. */
 static enum status take_from_topic(struct shard_core *core, struct receive_work *work)
 {
@@ -621,6 +657,8 @@ static enum status take_from_topic(struct shard_core *core, struct receive_work 
         TRY(core_retries_to_receives(core, work->op));
     uint32_t count = queue_count(core, work->op->topic);
     TRY(start_each(core, work, count));
+    if (work->failure == STATUS_OK)
+        subscribe(core, work);
     if (work->op->filter.is_by_priority && !BUG(core, priorities_take_turns)) {
         core_priority_take(core, work);
         return STATUS_OK;
@@ -652,10 +690,12 @@ static enum status receive_step(struct shard_core *core, struct receive_work *wo
     }
     if (work->is_throttled || (work->op->order & SHARD_ORDER_REPEAT_ONLY) != 0)
         return work->is_throttled ? STATUS_THROTTLED : STATUS_NOT_FOUND;
-    if (work->op->filter.lite_client != 0)
+    if (work->op->filter.lite_client != 0) {
+        subscribe(core, work);
         core_lite_take(core, work);
-    else
+    } else {
         TRY(take_from_topic(core, work));
+    }
     if ((work->op->order != 0 || work->has_released) && work->op->filter.lite_client == 0 &&
         work->taken_count > 0) /* it may have found more lanes */
         core_interest_offer(core, work->op->topic, work->op->group);
@@ -683,7 +723,8 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     op->head.wait.load_position = SHARD_NO_POSITION;
     work->failure = STATUS_OK;
     work->scan_left = SHARD_SCAN_MAX;
-    work->expired_ms = shard_core_expired_ms(core);
+    work->expired_ms = core_loss_uncounted_ms(core);
+    work->retained_ms = shard_core_expired_ms(core);
     work->bytes = 0;
     work->rules = shard_core_metering(core);
     work->bury_left = BURY_MAX;

@@ -75,7 +75,8 @@ struct receive_work {
     uint32_t bury_left;   /* dead letters that may still be written in this call */
     uint64_t bytes;       /* taken so far */
     uint32_t scan_left;   /* messages that may still be looked at in this call */
-    uint64_t expired_ms;  /* older ones are passed over */
+    uint64_t retained_ms; /* older messages have expired */
+    uint64_t expired_ms;  /* before format 21 the same: they are passed over one by one */
     uint64_t filter_id;
     /* The group's live filters, and the receive's among them. Borrowed for one call, or NULL. */
     struct filter_set *filters;

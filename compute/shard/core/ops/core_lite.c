@@ -6,6 +6,7 @@
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/ops/core_order.h"
 
 #define LOST_BYTES_MAX (8 + 1 + LITE_NAME_BYTES_MAX) /* in an answer */
@@ -106,6 +107,7 @@ static void start_at(struct shard_core *core, const struct consumption *group, u
         return;
     }
     offset = u64_min(u64_max(offset, queue->min_offset), queue->next_offset);
+    core_loss_seek(core, group, offset);
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_RESET,
                   .offset = { group->group, queue->topic, queue->queue, offset, true } });
@@ -477,6 +479,7 @@ bool core_lite_sweep(struct shard_core *core,
         bool stays = has_subscriber(queue);
         if (is_empty && stays)
             continue;
+        core_loss_end(core, queue, queue->next_offset);
         lite_write(core, (struct record_lite){ .kind = stays ? RECORD_LITE_CLEAR : RECORD_LITE_DROP,
                              .topic = queue->topic,
                              .queue = queue->queue });

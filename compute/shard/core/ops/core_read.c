@@ -8,6 +8,7 @@
 #include "compute/shard/core/load_reads.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_judge.h"
+#include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/runs/core_tags.h"
 
 /* ---- offsets ------------------------------------------------------------------------- */
@@ -60,6 +61,7 @@ static enum status begin_group(
         .offset = { op->group, op->topic, op->queue, op->offset, false } };
     (void)shard_core_write(core, &record);
     core_use_on_moved(core, &record.offset, false);
+    core_loss_begin(core, shard_state_consumption(&core->state, op->group, op->topic, op->queue));
     return STATUS_OK;
 }
 
@@ -158,6 +160,9 @@ enum status core_read_set(struct shard_core *core, struct shard_offset_set *op)
         return STATUS_OVERLOAD;
     struct record record = { .type = RECORD_OFFSET,
         .offset = { op->group, op->topic, op->queue, u64_max(op->offset, min), true } };
+    core_loss_subscribe(core, op->topic, op->group, LOSS_COMMITS);
+    core_loss_seek(core, shard_state_consumption(&core->state, op->group, op->topic, op->queue),
+        record.offset.offset);
     (void)shard_core_write(core, &record);
     if (core_use_find(core, op->group, op->topic, op->queue) != NULL)
         core_use_on_moved(core, &record.offset, true); /* or the next commit would undo it */
@@ -318,6 +323,26 @@ static enum status enter(struct shard_core *core, struct pull_work *work)
     return core_retries_to_pulls(core, work->op);
 }
 
+/* Moves the pull past expired messages. END: it has come far enough for one step. */
+static enum status pass_expired(struct shard_core *core, struct pull_work *work,
+    const struct shard_queue *queue, struct core_use *use)
+{
+    struct consumption *group = shard_state_group(queue, work->op->group);
+    struct message_walk walk = { work->at, work->walk_position };
+
+    if (group == NULL)
+        return STATUS_OK;
+    enum status status = core_loss_pull(core, group, &walk, &use->counted_end);
+    work->at = walk.offset;
+    work->walk_position = walk.position;
+    if (status == STATUS_OK || shard_core_block(core, walk.position) != NULL)
+        return status == STATUS_OK ? STATUS_OK : STATUS_END;
+    status = shard_core_unreadable(core, walk.position);
+    if (status == STATUS_AGAIN)
+        core_find_wait(core, &work->op->head.wait, walk.position);
+    return status;
+}
+
 /* A group's next pull begins where this one stops, so it need not walk from the index again. */
 static enum status take_shared(
     struct shard_core *core, struct pull_work *work, const struct shard_queue *queue)
@@ -328,10 +353,21 @@ static enum status take_shared(
     ASSERT(use != NULL);
     if (work->at >= use->read_offset)
         work->walk_position = u64_max(work->walk_position, use->read_position);
-    enum status status = take_from(core, work, queue);
+    if (work->at != use->read_offset)
+        use->empty_from = work->at;
+    enum status status = pass_expired(core, work, queue, use);
+    if (status == STATUS_OK)
+        status = take_from(core, work, queue);
     use->read_offset = work->at;
     use->read_position = u64_min(work->walk_position, queue->last_position);
-    return status;
+    if (work->taken_count > 0) {
+        const struct pull_taken *last = core_read_pull_taken(work, work->taken_count - 1);
+
+        use->empty_from = last->block->messages[last->index].offset + 1;
+    } else {
+        core_use_pass_filtered(core, use);
+    }
+    return status == STATUS_END ? STATUS_OK : status;
 }
 
 /* Tells the queue's bounds. INVALID: the pull is outside of them, and work->at is inside now. */

@@ -3,7 +3,6 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/shard/core/admin/core_purge.h"
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_filter.h"
@@ -22,6 +21,8 @@
 #define AGE_FIRST_MS  600000u /* ... and a new owner sooner: it may not live for so long */
 #define AGE_DOUBLINGS 16u     /* of that */
 #define RESERVE_SHARE 4       /* small records may go above pending_bytes_max by this part of it */
+
+#define ACCOUNTS_PER_RECORD 64u
 
 static_assert(
     RECORD_METER_BYTES_MAX <= RECORD_MOVE_BYTES_MAX, "it fits beside the largest message");
@@ -552,6 +553,39 @@ bool shard_core_wants_checkpoint(const struct shard_core *core)
                u64_max(core->limits.checkpoint_bytes, wanted + ids / 2);
 }
 
+void shard_core_write_accounts(
+    struct shard_core *core, const struct account *accounts, uint32_t count)
+{
+    uint8_t content[ACCOUNTS_PER_RECORD * ACCOUNT_BYTES_MAX];
+
+    for (uint32_t i = 0; i < count;) {
+        struct writer out = writer_make(content, sizeof(content));
+
+        for (uint32_t end = (uint32_t)u64_min(count, i + ACCOUNTS_PER_RECORD); i < end; i++)
+            account_encode(&out, &accounts[i]);
+        ASSERT(!out.failed);
+        (void)shard_core_write(
+            core, &(struct record){ .type = RECORD_ACCOUNTS, .pages = writer_slice(&out) });
+    }
+}
+
+/* Repeats what no part of a checkpoint has. */
+static void restate(struct shard_core *core)
+{
+    const struct shard_state *state = &core->state;
+
+    for (uint32_t i = 0; i < state->removals.count; i++) {
+        uint8_t content[REMOVAL_HEAD_BYTES_MAX];
+        struct writer out = writer_make(content, sizeof(content));
+
+        removal_head_encode(&out, &state->removals.at[i], 0, 0);
+        (void)shard_core_write(
+            core, &(struct record){ .type = RECORD_REMOVE, .pages = writer_slice(&out) });
+    }
+    if (!BUG(core, losses_not_in_checkpoint))
+        shard_core_write_accounts(core, state->accounts.at, state->accounts.count);
+}
+
 bool shard_core_checkpoint_step(struct shard_core *core)
 {
     struct record record = { .type = RECORD_CHECKPOINT };
@@ -573,7 +607,7 @@ bool shard_core_checkpoint_step(struct shard_core *core)
     if (is_begin) {
         core->checkpoint_begin = core->open->position;
         core_footprint_write(core);
-        core_purge_restate(core);
+        restate(core);
     }
     if (is_begin && is_indexing(core))
         write_index(core);
@@ -588,6 +622,12 @@ static bool is_known(const struct shard_state *state, struct topic_id topic, str
         if (topic.value == 0
                 ? shard_state_consumption(state, group, queue->topic, queue->queue) != NULL
                 : topic_of_timers(queue->topic).value == topic.value)
+            return true;
+    }
+    for (uint32_t i = 0; i < state->accounts.count; i++) {
+        const struct account *account = &state->accounts.at[i];
+
+        if (account->topic.value == topic.value || account->group.value == group.value)
             return true;
     }
     return footprint_has(&state->footprints, topic, group);

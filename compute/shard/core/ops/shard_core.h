@@ -249,6 +249,9 @@ void shard_core_write_sent(
     struct shard_core *core, const struct record *record, size_t size_bytes, uint64_t key);
 /* The same for the ACK of one delivery. Those of one queue in one millisecond share a record. */
 uint64_t shard_core_write_ack(struct shard_core *core, const struct record_receipt *delivery);
+/* Writes these accounts, which replace those of the same topics and groups. */
+void shard_core_write_accounts(
+    struct shard_core *core, const struct account *accounts, uint32_t count);
 /* What records may be written. */
 static inline uint32_t shard_core_format(const struct shard_core *core)
 {
@@ -353,7 +356,7 @@ bool shard_core_wants_checkpoint(const struct shard_core *core);
 bool shard_core_checkpoint_step(struct shard_core *core);
 /* Metadata has it no longer. Nothing where nothing is known of it. */
 void shard_core_forget(struct shard_core *core, struct topic_id topic, struct group_id group);
-/* A TRIM record: blocks below `position` are gone. */
+/* A TRIM record: blocks below `position` are gone. core_loss_trim() also counts the losses. */
 void shard_core_trim(struct shard_core *core, uint64_t position);
 
 /* Earliest time at which an expiry may wake an interest or end a use; UINT64_MAX: none. */

@@ -18,10 +18,11 @@ enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJEC
 #define OBJECT_MIRRORED 48 /* before a queue, which is followed by its lanes */
 #define OBJECT_READERS  56 /* before a queue and its lanes, which are followed by its readers */
 #define OBJECT_HANDLED  64 /* before all of these, which are followed by the handled letters */
+#define OBJECT_SETTLED  72 /* with the fields that SKIP records set, before all else of a group */
 
 #define MARK_COPIED 4u /* among the marks of OBJECT_MARKS: consumption.is_copied */
 
-#define HEAD_BYTES_MAX 96
+#define HEAD_BYTES_MAX 120
 
 static_assert((MARK_COPIED & RECORD_MARKS_ALL) == 0, "no MARKS record has this bit");
 static_assert(CHECKPOINT_QUEUE_BYTES_MAX + LANE_SET_BYTES_MAX + READER_SET_BYTES_MAX +
@@ -68,6 +69,11 @@ void checkpoint_object_encode(
         consumption == NULL ? CONSUMPTION_PLAIN : consumption_form(consumption);
     unsigned queue_kind = queue->timers == NULL ? OBJECT_QUEUE : OBJECT_TIMERS;
 
+    if (consumption != NULL && (consumption->settled != 0 || consumption->filtered_from != 0)) {
+        writer_u8(out, OBJECT_SETTLED);
+        writer_varint(out, consumption->settled);
+        writer_varint(out, consumption->filtered_from);
+    }
     if (consumption == NULL && queue->handled != NULL)
         writer_u8(out, OBJECT_HANDLED);
     if (consumption == NULL && queue->readers != NULL)
@@ -431,11 +437,33 @@ static enum status readers_object_decode(
     return reader_set_decode(in, state->mem, &queue->readers);
 }
 
+static enum status settled_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key)
+{
+    uint64_t settled, filtered_from;
+    uint8_t kind;
+
+    TRY(reader_u8(in, &kind));
+    TRY(reader_varint(in, &settled));
+    TRY(reader_varint(in, &filtered_from));
+    TRY(marked_object_decode(in, state, key));
+    struct consumption *group = shard_state_consumption(
+        state, (struct group_id){ key->group }, (struct topic_id){ key->topic }, key->queue);
+    if (group == NULL || (settled == 0 && filtered_from == 0) ||
+        settled > group->queue->next_offset)
+        return STATUS_INVALID;
+    group->settled = settled;
+    group->filtered_from = filtered_from;
+    return STATUS_OK;
+}
+
 enum status checkpoint_object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
     uint8_t kind;
 
+    if (reader_left(in) > 0 && in->rest.base[0] == OBJECT_SETTLED)
+        return settled_object_decode(in, state, key);
     if (reader_left(in) == 0 || in->rest.base[0] != OBJECT_HANDLED)
         return readers_object_decode(in, state, key);
     TRY(reader_u8(in, &kind));

@@ -15,6 +15,7 @@
  *   16          as 1, for a queue of half messages; then what half_set.h encodes
  * Before a group that was reset stand 24:u8 and its reset_mark. Before that, a group with marks
  * (record.h) has 40:u8 and marks:u8; 4 is added to them if a mirror has copied its position.
+ * Before all that, a group may have 72:u8, its `settled` and its `filtered_from`.
  * A queue that a mirror writes to stands between 48:u8 and its lanes (lane_set.h).
  * Around all that, a queue with readers has 56:u8 and its readers (reader_set.h).
  * Around that again, a queue with handled dead letters has 64:u8 and their offsets (offset_set.h).

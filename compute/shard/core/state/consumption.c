@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "compute/shard/core/state/aside.h"
 #include "compute/shard/core/state/order.h"
+#include "net/proto/handled.h"
 
 #define CAPACITY_FIRST 8
 
@@ -359,6 +360,7 @@ void consumption_trim(struct consumption *consumption, uint64_t offset)
 void consumption_skip(struct consumption *consumption, uint64_t offset)
 {
     consumption->next = u64_max(consumption->next, offset);
+    consumption->checked_ms = 0;
     offset_set_trim(&consumption->waiting, consumption->by_time.mem, offset);
     if (consumption->order != NULL)
         order_trim(consumption->order, offset);
@@ -386,6 +388,7 @@ void consumption_set_back(struct consumption *consumption, uint64_t back_ms)
     }
     if (consumption->order != NULL)
         order_set_back(consumption->order, back_ms);
+    consumption->checked_ms = consumption->begun_ms = consumption->dated_end = 0;
 }
 
 void consumption_reset(struct consumption *consumption, uint64_t offset)
@@ -399,6 +402,7 @@ void consumption_reset(struct consumption *consumption, uint64_t offset)
     aside_destroy(consumption->aside);
     consumption->aside = NULL;
     consumption->next = offset;
+    consumption->filtered_from = consumption->checked_ms = 0;
     consumption->read_offset = 0;
     consumption->read_position = 0;
     consumption->is_cold = false;
@@ -469,6 +473,68 @@ enum status consumption_fold_wait(
             (void)consumption_insert(consumption, offset);
     }
     return STATUS_OK;
+}
+
+void consumption_fold_skip(struct consumption *consumption, const struct record_skip *skip)
+{
+    if ((skip->flags & RECORD_SKIP_SETTLES) != 0)
+        consumption->settled = u64_max(consumption->settled, skip->end);
+    if (skip->kind == RECORD_SKIP_FILTERED) {
+        consumption_reset(consumption, skip->end);
+        consumption->filtered_from = 1 + skip->from;
+    } else if ((skip->flags & RECORD_SKIP_ENDS) != 0) {
+        consumption_trim(consumption, skip->end);
+    } else if ((skip->flags & RECORD_SKIP_MOVES) != 0) {
+        consumption_skip(consumption, skip->end);
+    }
+}
+
+static uint64_t count_waiting(const struct offset_set *set, uint64_t from, uint64_t end)
+{
+    uint64_t count = 0;
+
+    for (uint32_t i = 0; i < set->word_count; i++) {
+        const struct offset_word word = offset_set_at(set, i);
+
+        if (word.number > offset_set_word(end))
+            break;
+        count += offset_set_bit_count(word.bits & handled_bits_between(word.number, from, end));
+    }
+    return count;
+}
+
+/* A lane knows how many of its messages wait, but not where they are. So its count is exact only if
+ * all of them lie in the range, and if no earlier range has ended within the lane. */
+static uint64_t count_in_lanes(const struct consumption *consumption, uint64_t end, bool *is_bound)
+{
+    const struct order *order = consumption->order;
+    uint64_t first = u64_max(order_first_waiting(order), consumption->settled), count = 0;
+
+    end = u64_min(end, consumption->next);
+    if (first >= end)
+        return 0;
+    for (uint32_t i = 0; i < order->lanes.count; i++) {
+        const struct order_lane *lane = order->lanes.slots[i].lane;
+        uint64_t from = u64_max(lane->from, first), to = u64_min(lane->last + 1, end);
+
+        if (lane->waiting_count == 0 || from >= to)
+            continue;
+        count += u64_min(lane->waiting_count, to - from);
+        *is_bound |= lane->last >= end || consumption->settled != 0;
+    }
+    uint32_t out_count =
+        consumption_count_below(consumption, end) - consumption_count_below(consumption, first);
+    return u64_min(count, end - first - out_count);
+}
+
+uint64_t consumption_count_unread(
+    const struct consumption *consumption, uint64_t end, bool *is_bound)
+{
+    uint64_t fresh_count = end - u64_min(end, u64_max(consumption->next, consumption->settled));
+
+    return fresh_count + (consumption->order != NULL
+                                 ? count_in_lanes(consumption, end, is_bound)
+                                 : count_waiting(&consumption->waiting, consumption->settled, end));
 }
 
 uint64_t consumption_first_hidden(const struct consumption *consumption)

@@ -19,6 +19,7 @@ struct aside_item;
 struct lite_subscription;
 struct order;
 struct order_lane;
+struct record_skip;
 struct record_wait;
 
 struct unacked {
@@ -52,6 +53,10 @@ struct consumption {
     uint64_t reset_mark; /* 1 + the position of the block with its last RESET; 0: it had none */
     uint8_t marks;       /* of its last MARKS record */
     bool is_copied;      /* a mirror has set it, and the group has not consumed here since */
+    /* Offsets below it were finished, counted as lost, or stored before the group began. After a
+     * reset they may be delivered again, but they can no longer be lost. */
+    uint64_t settled;
+    uint64_t filtered_from; /* 1 + the last commit, if a filter has moved the position since */
     uint32_t unacked_count;
     uint32_t renewed_count; /* of them, those with a client */
     uint32_t unsure_count;  /* of those, the ones that may not have arrived */
@@ -87,6 +92,10 @@ struct consumption {
     uint64_t gave_turn[CONSUMPTION_KINDS];
     uint64_t buried_count; /* dead letters that metrics do not have yet */
     uint64_t moved_mark;   /* 1 + the position at which this owner has last reset it; 0: never */
+    /* None of the group's messages is gone, and no undelivered one is older; 0: not known. */
+    uint64_t checked_ms;
+    uint64_t begun_ms;            /* when a reader got this position; 0: it has read since */
+    uint64_t dated_end, dated_ms; /* the message at `dated_end` - 1 was stored then */
 };
 
 void consumption_init(struct consumption *consumption, struct mem *mem, struct group_id group);
@@ -143,6 +152,12 @@ uint32_t consumption_visible(const struct consumption *consumption, uint64_t *si
 /* The fold of a WAIT. Behind a gap, offsets that do not fit are ignored. CORRUPT. */
 MUST_USE enum status consumption_fold_wait(
     struct consumption *consumption, const struct record_wait *wait, bool has_gap);
+/* The fold of a SKIP. Precondition: its end is within the queue. */
+void consumption_fold_skip(struct consumption *consumption, const struct record_skip *skip);
+/* Returns how many offsets from `settled` to before `end` were never delivered and are not done.
+ * Sets *is_bound if lanes allow only an upper bound, and leaves it unchanged otherwise. */
+uint64_t consumption_count_unread(
+    const struct consumption *consumption, uint64_t end, bool *is_bound);
 
 /* Creates it if there is none. */
 struct aside *consumption_aside(struct consumption *consumption);

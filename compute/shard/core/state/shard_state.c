@@ -28,6 +28,7 @@ void shard_state_init(struct shard_state *state, struct mem *mem, bool from_chec
 {
     *state = (struct shard_state){ .mem = mem, .is_loading = from_checkpoint };
     state->footprints.is_partial = from_checkpoint;
+    state->has_new_queue = from_checkpoint;
     heap_init(&state->due, mem);
     heap_init(&state->timers.due, mem);
 }
@@ -84,6 +85,7 @@ void shard_state_deinit(struct shard_state *state)
     meter_deinit(&state->meter, state->mem);
     footprint_deinit(&state->footprints, state->mem);
     mem_free(state->mem, state->removals.at);
+    account_deinit_all(&state->accounts, state->mem);
     log_index_deinit(&state->index, state->mem);
     run_directory_deinit(&state->runs, state->mem);
     heap_deinit(&state->due);
@@ -229,6 +231,7 @@ void shard_state_forget(struct shard_state *state, struct topic_id topic, struct
 {
     uint32_t kept = 0;
 
+    account_forget(&state->accounts, topic, topic.value == 0 ? group : (struct group_id){ 0 });
     if (topic.value != 0)
         lite_state_drop_names(state, topic);
     for (uint32_t i = 0; i < state->queue_count; i++) {
@@ -248,6 +251,23 @@ void shard_state_forget(struct shard_state *state, struct topic_id topic, struct
         state->queues[kept++] = queue;
     }
     state->queue_count = kept;
+}
+
+void shard_state_unsubscribe(
+    struct shard_state *state, struct topic_id topic, struct group_id group)
+{
+    account_forget(&state->accounts, topic, group);
+    for (uint32_t i = shard_state_queue_index(state, topic, 0);
+         i < state->queue_count && state->queues[i]->topic.value == topic.value;) {
+        struct shard_queue *queue = state->queues[i];
+
+        if (queue_is_resent(queue->queue) && queue_is_for(queue->queue, group)) {
+            shard_state_queue_drop(state, queue);
+            continue;
+        }
+        forget_group(state, queue, group);
+        i++;
+    }
 }
 
 void shard_state_schedule(struct shard_state *state, struct consumption *consumption)
@@ -295,6 +315,7 @@ uint64_t shard_state_hash(const struct shard_state *state)
     hash = checksum_xxh3_seeded(writer_slice(&ids), hash);
     hash = log_index_hash(&state->index, hash);
     hash = run_directory_hash(&state->runs, hash);
+    hash = account_hash(&state->accounts, hash);
 
     for (uint32_t i = 0; i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
@@ -329,6 +350,7 @@ uint64_t shard_state_memory(struct shard_state *state)
     state->memory_bytes = 0;
     state->memory_bytes += lite_state_memory(state) + state->filters.memory_bytes;
     state->memory_bytes += state->members.memory_bytes;
+    state->memory_bytes += state->accounts.count * sizeof(struct account);
     state->memory_bytes += state->index.count * sizeof(uint32_t);
     state->memory_bytes += state->runs.count * sizeof(struct run);
     for (uint32_t i = 0; i < state->queue_count; i++) {
@@ -354,6 +376,18 @@ uint64_t shard_state_memory(struct shard_state *state)
         }
     }
     return state->memory_bytes;
+}
+
+uint64_t shard_state_trimmed_offset(const struct shard_queue *queue, uint64_t position)
+{
+    if (queue->next_offset > 0 && queue->last_position < position)
+        return queue->next_offset;
+    const struct queue_index_entry *entry = queue_index_first(&queue->index);
+    if (entry == NULL)
+        return queue->min_offset;
+    while (entry != queue_index_last(&queue->index) && entry[1].position < position)
+        entry++;
+    return entry->offset;
 }
 
 bool shard_state_has_messages(const struct shard_state *state, uint64_t position)

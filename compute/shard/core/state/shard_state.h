@@ -12,6 +12,7 @@
 
 #include "compute/shard/core/admin/removal.h"
 #include "compute/shard/core/runs/run_directory.h"
+#include "compute/shard/core/loss/account.h"
 #include "compute/shard/core/state/consumption.h"
 #include "compute/shard/core/state/filter_set.h"
 #include "compute/shard/core/state/footprint.h"
@@ -112,7 +113,13 @@ struct shard_state {
     struct filter_sets filters;
     struct member_set members;
     struct removal_marks removals;
+    struct accounts accounts;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
+
+    /* Not of the log: when a TRIM was last folded, and whether a queue has got its first message or
+     * a checkpoint was loaded since core_loss_place(). */
+    uint64_t trim_ms;
+    bool has_new_queue;
 
     /* Records were lost, and given up, before what is folded now: the rest need not fit. What it
      * says of them is taken over, and what they may have said of deliveries is taken as not said:
@@ -181,6 +188,9 @@ struct consumption *shard_state_consumption_make(
     struct shard_state *state, struct shard_queue *queue, struct group_id group);
 /* All queues of the topic; where that is 0, the group in every queue. */
 void shard_state_forget(struct shard_state *state, struct topic_id topic, struct group_id group);
+/* Removes the group's positions and its account in one topic. */
+void shard_state_unsubscribe(
+    struct shard_state *state, struct topic_id topic, struct group_id group);
 /* After a change of its deliveries: keeps `due` right. */
 void shard_state_schedule(struct shard_state *state, struct consumption *consumption);
 
@@ -192,6 +202,9 @@ struct consumption *shard_state_announce(
 /* About what its queues, indexes, groups and deliveries take. */
 uint64_t shard_state_memory(struct shard_state *state);
 
+/* Returns the lowest offset that the queue's index has after a trim to `position`. The messages at
+ * the beginning of the first entry may be gone too. */
+uint64_t shard_state_trimmed_offset(const struct shard_queue *queue, uint64_t position);
 /* In blocks below this log position. */
 bool shard_state_has_messages(const struct shard_state *state, uint64_t position);
 

@@ -90,8 +90,10 @@ static enum status add_message(
     }
     if (message->has_tag && state->tags.is_on)
         tag_list_add(state, queue, message, position);
-    if (queue->created_ms == 0)
+    if (queue->created_ms == 0) {
         queue->created_ms = u64_max(message->store_time_ms, 1);
+        state->has_new_queue |= message->queue < QUEUES_MAX;
+    }
     queue->last_time_ms = message->store_time_ms;
     queue->last_position = position;
     queue->next_offset++;
@@ -727,6 +729,7 @@ static enum status fold_time(
     sent_ids_set_back(&state->ids, record->back_ms);
     timer_fold_set_back(state);
     removal_set_back(&state->removals, record->time_ms);
+    account_set_back(&state->accounts, record->time_ms);
     for (uint32_t i = 0; i < state->queue_count; i++) {
         struct shard_queue *queue = state->queues[i];
 
@@ -773,7 +776,10 @@ static enum status fold_forget(
 {
     core_footprint_estimate(state);
     if (record->forget.topic.value != 0 && record->forget.group.value != 0) {
-        forget_mirrored_group(state, record->forget.group);
+        if (record->forget.topic.value == topic_retry(record->forget.group).value)
+            forget_mirrored_group(state, record->forget.group);
+        else
+            shard_state_unsubscribe(state, record->forget.topic, record->forget.group);
         return STATUS_OK;
     }
     footprint_forget(&state->footprints, state->mem, record->forget.topic, record->forget.group);
@@ -793,6 +799,31 @@ static enum status fold_remove(
     return removal_fold(state, record->pages);
 }
 
+/* Each checkpoint repeats these records, so they count toward its size. */
+static enum status fold_accounts(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    state->begun_part_bytes += record->pages.size_bytes;
+    return account_fold(&state->accounts, state->mem, record->pages);
+}
+
+static enum status fold_skip(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_skip *skip = &record->skip;
+    struct consumption *group =
+        shard_state_consumption(state, skip->group, skip->topic, skip->queue);
+
+    account_add_loss(&state->accounts, state->mem, skip, record->time_ms);
+    if (group == NULL) /* it comes with a later part, or began in a gap */
+        return STATUS_OK;
+    if (skip->end > group->queue->next_offset)
+        return state->has_gap ? STATUS_OK : STATUS_CORRUPT;
+    consumption_fold_skip(group, skip);
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
 /* Other counts than the fold's are told, and stop nothing. They are expected behind a gap, and
  * before the checkpoint that is waited for. */
 static enum status fold_meter(
@@ -806,17 +837,12 @@ static enum status fold_meter(
 
 static void trim_queue(struct shard_state *state, struct shard_queue *queue, uint64_t position)
 {
-    uint64_t min_offset = queue->min_offset;
-
     if (!is_loaded(state, shard_state_key(queue->topic, queue->queue, (struct group_id){ 0 })))
         return;
+    uint64_t min_offset = shard_state_trimmed_offset(queue, position);
     queue_index_trim(&queue->index, position);
-    if (queue->next_offset > 0 && queue->last_position < position) {
+    if (queue->next_offset > 0 && queue->last_position < position)
         queue_index_deinit(&queue->index, state->mem);
-        min_offset = queue->next_offset;
-    } else if (queue->index.count > 0) {
-        min_offset = queue_index_first(&queue->index)->offset;
-    }
     queue->min_offset = u64_max(queue->min_offset, min_offset);
     shard_state_handled_trim(state, queue, queue->min_offset);
     for (uint32_t i = 0; i < queue->group_count; i++) {
@@ -835,6 +861,7 @@ static enum status fold_trim(
     if (record->trim_position > position)
         return STATUS_CORRUPT; /* what is to come was not there to be trimmed */
     state->trim = u64_max(state->trim, record->trim_position);
+    state->trim_ms = state->time_ms;
     for (uint32_t i = 0; i < state->queue_count; i++)
         trim_queue(state, state->queues[i], record->trim_position);
     timer_fold_trim(state);

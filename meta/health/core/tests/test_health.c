@@ -136,6 +136,11 @@ static void use_bucket(uint64_t detach_index, struct health_bucket of_s2)
     (paused = (struct meta_group){ .instance = shop.id, .name = BYTES_LITERAL("a|b") },            \
         facts.paused_groups = &paused, facts.paused_count = 1)
 static struct meta_group paused;
+#define UNREAD(age_ms, lost_ms)                                                                    \
+    (loss = (struct health_loss){ shop.name, BYTES_LITERAL("g"), "orders", false,                  \
+         { { .unread_ms = (age_ms), .by[LOSS_RETENTION] = { 3, 0, lost_ms } }, 60000 } },          \
+        facts.losses = &loss, facts.loss_count = 1)
+static struct health_loss loss;
 #define NO_SPARE                                                                                   \
     (shop.spare_broker = META_SPARE_OFF, nodes[C2].row.advertise = BYTES_LITERAL("b:2"))
 
@@ -162,6 +167,11 @@ static struct meta_group paused;
             nodes[M1].is_refusing = standings[1].told.has_leader = true),                          \
         "meta.leader_unreachable:m1 clock.apart:m1", "a$ journalctl -u tidemq-meta -n 100")        \
     X(paused_group, PAUSE, "group.paused:shop", "$ tidectl group resume 'a|b' --instance shop")    \
+    X(old_loss, UNREAD(29999, LOSS_RECENT_MS), "", "")                                             \
+    X(expiring, UNREAD(30000, LOSS_RECENT_MS), "group.messages_expiring:shop",                     \
+        "$ tidectl group show 'g' --instance shop")                                                \
+    X(losing, UNREAD(0, 1000), "group.messages_lost:shop",                                         \
+        "$ tidectl group show 'g' --instance shop")                                                \
     X(no_spare, NO_SPARE, "instance.no_spare_broker:shop",                                         \
         "$ tidectl instance update shop --spare-broker true")                                      \
     X(has_spare, (NO_SPARE, shop.spare_broker = META_SPARE_ON), "", "")                            \

@@ -30,6 +30,7 @@ const char *story_word(enum story_kind kind)
         [STORY_DEAD] = "dead-lettered",
         [STORY_RESENT] = "resent",
         [STORY_RESET] = "reset",
+        [STORY_SKIPPED] = "skipped",
         [STORY_MOVED] = "moved",
         [STORY_REOPENED] = "reopened",
     };
@@ -64,6 +65,7 @@ static enum story_kind kind_of(const struct record *record)
         [RECORD_RESEND] = STORY_RESENT,
         [RECORD_OWNER] = STORY_MOVED,
         [RECORD_RESET] = STORY_RESET,
+        [RECORD_SKIP] = STORY_SKIPPED,
         [RECORD_RECALL] = STORY_RECALLED,
         [RECORD_CHECK] = STORY_CHECKED,
         [RECORD_ROLLBACK] = STORY_ROLLED_BACK,
@@ -199,6 +201,22 @@ static void reset_add(struct story *story, struct story_event event, const struc
     }
 }
 
+static void skip_add(struct story *story, struct story_event event, const struct record_skip *skip)
+{
+    event.group = skip->group;
+    event.skip_kind = skip->kind;
+    event.skip_flags = skip->flags;
+    for (uint32_t i = 0; i < story->copy_count; i++) {
+        const struct story_copy *copy = &story->copies[i];
+
+        event.place = copy->place;
+        if (copy->shard == event.shard && copy->position <= event.position &&
+            copy->place.topic.value == skip->topic.value && copy->place.queue == skip->queue &&
+            copy->place.offset >= skip->from && copy->place.offset < skip->end)
+            event_add(story, event, STORY_SKIPPED);
+    }
+}
+
 void story_add(
     struct story *story, uint32_t shard, const struct search_hit *hit, const struct record *record)
 {
@@ -217,6 +235,8 @@ void story_add(
         event_add(story, event, kind);
     } else if (kind == STORY_RESET) {
         reset_add(story, event, &record->offset);
+    } else if (kind == STORY_SKIPPED) {
+        skip_add(story, event, &record->skip);
     } else if (kind == STORY_RECALLED || kind == STORY_CHECKED || kind == STORY_ROLLED_BACK) {
         named_add(story, event, record, kind);
     } else if (kind != STORY_SENT) {
@@ -315,6 +335,27 @@ static bool is_reset_of_ended_copy(
     return false;
 }
 
+/* A SKIP record covers a range, in which the group may have finished this message or may still have
+ * a delivery of it. `count`: the events before that record. */
+static bool is_skip_of_other(
+    const struct story *story, uint32_t count, const struct story_event *skip)
+{
+    for (uint32_t i = count; skip->kind == STORY_SKIPPED && i-- > 0;) {
+        const struct story_event *event = &story->events[i];
+
+        if (event->kind == STORY_DEAD && event->group.value == skip->group.value &&
+            event->shard == skip->shard && search_place_equal(event->from, skip->place))
+            return true;
+        if (!is_same_delivery(event, skip) || event->kind == STORY_RESENT)
+            continue;
+        if (event->kind == STORY_RESET)
+            return event->from.offset > event->place.offset;
+        return event->kind == STORY_ACKNOWLEDGED || event->kind == STORY_SKIPPED ||
+               (skip->skip_kind != RECORD_SKIP_RESET && (skip->skip_flags & RECORD_SKIP_ENDS) == 0);
+    }
+    return false;
+}
+
 static void owners_cut(const struct story_event *events, uint32_t *count)
 {
     while (*count > 0 && is_owner(&events[*count - 1]))
@@ -336,7 +377,7 @@ void story_finish(struct story *story)
             owners_cut(events, &count);
         if (is_first ? is_owner(&event) : event_compare(&events[count - 1], &event) == 0)
             continue;
-        if (is_reset_of_ended_copy(story, count, &event))
+        if (is_reset_of_ended_copy(story, count, &event) || is_skip_of_other(story, count, &event))
             continue;
         if (is_owner(&event)) {
             memcpy(event.before, events[count - 1].owner.name, sizeof(event.before));
@@ -372,8 +413,9 @@ const struct story_event *story_end_of(
                 : event->kind != STORY_RESENT && is_same_delivery(event, &wanted))
             last = event;
     }
-    return last != NULL && (last->kind == STORY_ACKNOWLEDGED || last->kind == STORY_DEAD) ? last
-                                                                                          : NULL;
+    bool is_end = last != NULL && (last->kind == STORY_ACKNOWLEDGED || last->kind == STORY_DEAD ||
+                                      last->kind == STORY_SKIPPED);
+    return is_end ? last : NULL;
 }
 
 bool story_is_resent(const struct story *story, uint32_t shard, struct search_place place)

@@ -29,6 +29,7 @@ enum story_kind {
     STORY_DEAD,     /* it became a dead letter, at `place` */
     STORY_RESENT,   /* its dead letter was copied to `place` */
     STORY_RESET,    /* an operator has set its group to the offset of `from` */
+    STORY_SKIPPED,  /* its group has lost it, or began after it */
     STORY_MOVED,    /* its shard has another owner */
     STORY_REOPENED, /* ... or the same in a new epoch */
 };
@@ -44,7 +45,8 @@ struct story_event {
     struct search_place from; /* of DEAD and RESET */
     struct group_id group;    /* 0: none */
     uint32_t attempt, count;
-    uint32_t by; /* enum transaction_by */
+    uint32_t by;                    /* enum transaction_by */
+    uint32_t skip_kind, skip_flags; /* of SKIPPED, as in its record */
     uint64_t until_ms;
 };
 
@@ -84,7 +86,8 @@ bool story_next(struct story *story, uint32_t *shard, struct search_query *out);
 /* Puts the events into the order of the logs. Changes of the owner are kept between the first and
  * the last event in their shard. */
 void story_finish(struct story *story);
-/* Has that group acknowledged it there, or given it up? After story_finish(). */
+/* Returns the event by which that group has acknowledged it there, given it up, or skipped it; or
+ * NULL. After story_finish(). */
 const struct story_event *story_end_of(
     const struct story *story, uint32_t shard, const struct search_standing *standing);
 /* Whether the place is that of a resent copy. */

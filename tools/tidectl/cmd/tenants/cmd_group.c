@@ -10,6 +10,7 @@
 #include "tools/tidectl/cmd/cmd.h"
 
 #define CELL_BYTES 200u
+#define AGE_BYTES  32u
 
 static void retry_cell(struct tool_table *table, const struct json_value *row, const char *key)
 {
@@ -35,18 +36,26 @@ static const struct tool_column list_columns[] = {
     { 0 },
 };
 
-void cmd_group_cell_age(struct tool_table *table, const struct json_value *row, const char *key)
+static void age_text(uint64_t ms, char out[AGE_BYTES])
 {
-    uint64_t ms = json_get_u64(row, key, 0), s = ms / 1000;
+    uint64_t s = ms / 1000;
 
     if (ms < 1000)
-        tool_table_cell(table, "%.0" PRIu64 "%s", ms, ms > 0 ? "ms" : "");
+        (void)text_format(out, AGE_BYTES, "%.0" PRIu64 "%s", ms, ms > 0 ? "ms" : "");
     else if (s < 60)
-        tool_table_cell(table, "%" PRIu64 "s", s);
+        (void)text_format(out, AGE_BYTES, "%" PRIu64 "s", s);
     else if (s < 3600)
-        tool_table_cell(table, "%" PRIu64 "m%02" PRIu64 "s", s / 60, s % 60);
+        (void)text_format(out, AGE_BYTES, "%" PRIu64 "m%02" PRIu64 "s", s / 60, s % 60);
     else
-        tool_table_cell(table, "%" PRIu64 "h%02" PRIu64 "m", s / 3600, s / 60 % 60);
+        (void)text_format(out, AGE_BYTES, "%" PRIu64 "h%02" PRIu64 "m", s / 3600, s / 60 % 60);
+}
+
+void cmd_group_cell_age(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    char text[AGE_BYTES];
+
+    age_text(json_get_u64(row, key, 0), text);
+    tool_table_cell(table, "%s", text);
 }
 
 /* Clients choose these texts, so they must not be able to control the terminal. */
@@ -185,6 +194,23 @@ static void print_assignments(struct admin *admin, const struct json_value *obje
         printf("\ngRPC and POP consumers hold no queues. They share all queues of their topics.\n");
 }
 
+/* Each loss is one line, so that a search of the output finds it with its topic. */
+static void print_losses(const struct json_value *object)
+{
+    const struct json_value *losses = json_get(object, "losses");
+
+    for (size_t i = 0; i < json_count(losses); i++) {
+        const struct json_value *loss = json_at(losses, i);
+        char age[AGE_BYTES];
+
+        age_text(u64_max(json_get_u64(loss, "lastAgeMs", 0), 1000), age);
+        printf("Lost messages: %s%" PRIu64 " of topic %s (cause: %s, last %s ago)\n",
+            json_get_bool(loss, "upperBound", false) ? "at most " : "",
+            json_get_u64(loss, "count", 0), json_get_text(loss, "topic", "?"),
+            json_get_text(loss, "cause", "?"), age);
+    }
+}
+
 #define COUNT_COLUMNS                                                                              \
     { "LAG", "lag", NULL }, { "IN FLIGHT", "inflight", NULL }, { "READY", "ready", NULL },         \
         { "LAG AGE", "lagMs", cmd_group_cell_age },                                                \
@@ -233,6 +259,7 @@ static void print_group(
     printf("\nDead letters: %" PRIu64 "\n", dead_count);
     if (unhandled_count < dead_count)
         printf("Unhandled dead letters: %" PRIu64 "\n", unhandled_count);
+    print_losses(object);
     printf("\n");
     if (json_count(members) > 0)
         tool_print_table(admin, member_columns, members);
@@ -296,6 +323,21 @@ static void print_reset(
     tool_print_table(admin, reset_columns, json_get(reset, "topics"));
 }
 
+static void print_deleted(
+    struct admin *admin, const struct admin_args *args, const struct json_value *object)
+{
+    const char *topic = json_get_text(object, "topic", NULL);
+
+    if (topic == NULL)
+        tool_print_outcome(admin, args, object);
+    else if (strcmp(json_get_text(object, "outcome", ""), "unchanged") == 0)
+        printf("group %s does not read topic %s, so nothing was changed\n", args->words[0], topic);
+    else
+        printf("group %s %s from topic %s, where its lag was %" PRIu64 "\n", args->words[0],
+            admin->is_dry_run ? "would be unsubscribed" : "is unsubscribed", topic,
+            json_get_u64(object, "lag", 0));
+}
+
 const struct tool_command tool_cmd_group[] = {
     { &admin_group_create, .print = tool_print_outcome },
     { &admin_group_list, .print = print_list },
@@ -304,6 +346,6 @@ const struct tool_command tool_cmd_group[] = {
     { &admin_group_update, .print = tool_print_outcome },
     { &admin_group_pause, .print = tool_print_outcome },
     { &admin_group_resume, .print = tool_print_outcome },
-    { &admin_group_delete, .print = tool_print_outcome },
+    { &admin_group_delete, .print = print_deleted },
     { 0 },
 };

@@ -82,7 +82,7 @@ Test(core_gauges, a_snapshot_sums_the_queues_and_knows_when_deliveries_come_back
     cr_assert_eq(BILL_TAKE(&in, BILL_GAUGES, head), STATUS_OK);
     cr_assert_eq(BILL_TAKE(&in, BILL_GAUGES_GROUP, pair), STATUS_OK);
     cr_expect(head.time_ms == 77 && reader_left(&in) == 0);
-    const struct sleep_group due = { 7, 3, 4, 4000, 4000, 2, 5000, 5000 };
+    const struct sleep_group due = { 7, 3, 4, 4000, 4000, 2, 5000, 5000, 0 };
     cr_expect_arr_eq(&pair, &due, sizeof(due));
 }
 
