@@ -134,6 +134,13 @@ struct sim_process {
     uint32_t answered; /* entries of an ack: bit i is OK */
 };
 
+/* What the consumers of a group do (sim_balance.h). */
+enum sim_conduct {
+    SIM_CONDUCT_USUAL,
+    SIM_CONDUCT_AWAY,    /* they do not poll */
+    SIM_CONDUCT_CRASHES, /* they poll, and never answer for a message */
+};
+
 struct sim_clients {
     struct sim_world *world;
     struct history history;
@@ -150,8 +157,9 @@ struct sim_clients {
     uint64_t ordered_us;    /* sim_fifo.h: when the groups last became ordered */
     bool only_drain;        /* no new sends; everything is acknowledged */
     bool is_noise;          /* bodies do not compress */
-    uint64_t think_ms;      /* a producer's pause, on average; the option's at first */
-    char refusal[256];      /* the sentence of the last send that was refused */
+    enum sim_conduct conduct[SIM_GROUPS_MAX + 1];
+    uint64_t think_ms; /* a producer's pause, on average; the option's at first */
+    char refusal[256]; /* the sentence of the last send that was refused */
     uint64_t sends_ok, acks_ok, got, last_news_ns;
     /* by value: answered ok, or seen by somebody (bit 0), done in group g (bit 1 + g) */
     uint8_t *values;

@@ -185,6 +185,11 @@ void sim_consumer_step(struct sim_process *process)
     char topic_name[16], group_name[16], attempt_id[SIM_FIFO_ID_BYTES];
     uint64_t poll_ms = prng_below(&process->prng, is_draining(process) ? 200 : POLL_MS_MAX);
 
+    if (process->clients->conduct[process->group] == SIM_CONDUCT_AWAY) {
+        process->held_count = process->next_held = 0;
+        sim_client_next(process, 100);
+        return;
+    }
     if (process->next_held < process->held_count && !process->is_repeating) {
         consumer_answer(process);
         return;
@@ -336,6 +341,8 @@ static bool hide_start(struct sim_process *process, struct sim_held *held)
 /* The next of what is held; then the next receive. */
 static void consumer_answer(struct sim_process *process)
 {
+    if (process->clients->conduct[process->group] != SIM_CONDUCT_USUAL)
+        process->held_count = 0;
     while (process->next_held < process->held_count && process->is_on) {
         struct sim_held *held = &process->held[process->next_held++];
         uint64_t lot = prng_below(&process->prng, 100);

@@ -9,6 +9,7 @@
 #include "cluster-tests/sim/scenarios/cluster/sim_grey.h"
 #include "cluster-tests/sim/scenarios/cold/sim_cold.h"
 #include "cluster-tests/sim/scenarios/growth/sim_grow.h"
+#include "cluster-tests/sim/scenarios/messages/sim_balance.h"
 #include "cluster-tests/sim/scenarios/messages/sim_sparse.h"
 #include "cluster-tests/sim/scenarios/regions/sim_regions.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_space.h"
@@ -183,6 +184,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
                 sim_cold_draw(options);
             if (table[i].at == offsetof(struct sim_options, deletions) && number != 0)
                 sim_space_draw(options);
+            if (table[i].at == offsetof(struct sim_options, balance) && number != 0)
+                sim_balance_draw(options);
             if (table[i].at == offsetof(struct sim_options, sparse) && number != 0)
                 sim_sparse_draw(options);
             if (table[i].at == offsetof(struct sim_options, mirror) && number == 2)

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/messages/sim_balance.h"
 #include "cluster-tests/sim/scenarios/messages/sim_admin.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_access.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_audit.h"
@@ -694,6 +695,22 @@ static void deletion_story(struct run *run)
     run->result->sends_ok = run->clients->sends_ok;
 }
 
+static void balance_story(struct run *run)
+{
+    struct sim_balance *balance = sim_balance_start(&run->op, run->clients);
+
+    sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
+    sim_nemesis_heal(&run->nemesis);
+    sim_operator_replace(&run->op);
+    check_text(run, sim_drain_end(&run->nemesis.drain));
+    check_text(run, sim_balance_judge(balance));
+    sim_client_stop(run->clients);
+    sim_balance_destroy(balance);
+    if (env_sim_log_errors(run->world.sim) > 0)
+        fail(run, SIM_WRONG, "an error in a log: %s", run->watch.error);
+    run->result->sends_ok = run->clients->sends_ok;
+}
+
 static void classic_story(struct run *run)
 {
     struct sim_classic *classic = sim_classic_start(&run->op, &run->nemesis, run->clients);
@@ -787,6 +804,8 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
             regions_story(run);
         else if (run->world.options.mirror != 0)
             mirror_story(run);
+        else if (run->world.options.balance != 0)
+            balance_story(run);
         else if (run->world.options.deletions == 0)
             story(run);
         else
