@@ -13,6 +13,7 @@ import clients_data
 import cluster
 import growth_data
 import hints_data
+import loss_data
 import mirror_data
 import settings_data
 import standby_data
@@ -209,6 +210,7 @@ def check_all(checks):
     standby_data.check(checks, difference)
     hints_data.check(checks, difference)
     growth_data.check(checks, difference)
+    loss_data.check(checks, difference)
     checks.sends("new")
 
 

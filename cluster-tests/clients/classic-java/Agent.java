@@ -224,7 +224,10 @@ public class Agent {
         static void start(Command command) throws Exception {
             DefaultLitePullConsumer consumer = new DefaultLitePullConsumer(command.group, hook(command));
             configure(consumer, command);
-            consumer.subscribe(command.topic, command.expression);
+            if (command.sql)
+                consumer.subscribe(command.topic, MessageSelector.bySql(command.expression));
+            else
+                consumer.subscribe(command.topic, command.expression);
             consumer.start();
             CountDownLatch stop = new CountDownLatch(1);
             CompletableFuture<Void> polling = CompletableFuture.runAsync(() -> {
