@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "compute/broker/clients/classic_roster.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/message/remoting_json.h"
 #include "compute/gateway/remoting/remoting_client_private.h"
 
 #define LOOKUP_ARENA_BYTES (64u << 10)
@@ -479,7 +480,7 @@ void remoting_group_check(struct remoting_op *op)
     if (json == NULL)
         return;
     const char *fault =
-        remoting_heartbeat_filter(json_get(json, "subscriptionData"), &subscription);
+        remoting_heartbeat_filter(remoting_json_get(json, "subscriptionData"), &subscription);
     if (fault != NULL)
         remoting_op_refuse(op, REMOTING_SUBSCRIPTION_PARSE_FAILED, "%s", fault);
     else if (remoting_op_filter(op, subscription.is_sql, subscription.expression, &filter))

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "compute/gateway/remoting/message/remoting_json.h"
 
 static_assert(REMOTING_HEARTBEAT_GROUPS_MAX == 1024, "the sentences below name the limit");
 static_assert(REMOTING_HEARTBEAT_SUBSCRIPTIONS_MAX == 1024, "the sentences below name the limit");
@@ -20,7 +21,7 @@ struct subscription {
 
 static struct bytes text_of(const struct json_value *object, const char *key)
 {
-    return bytes_from_text(json_get_text(object, key, ""));
+    return bytes_from_text(remoting_json_text(object, key));
 }
 
 static bool is_name(struct bytes name)
@@ -40,7 +41,7 @@ const char *remoting_heartbeat_client_fault(struct bytes client)
 const char *remoting_heartbeat_filter(
     const struct json_value *json, struct member_subscription *out)
 {
-    const char *type = json_get_text(json, "expressionType", "");
+    const char *type = remoting_json_text(json, "expressionType");
 
     out->is_sql = strcmp(type, "SQL92") == 0;
     out->expression = text_of(json, "subString");
@@ -60,8 +61,8 @@ static const char *model_name(uint8_t ordinal)
 static uint8_t enum_of(const struct json_value *object, const char *key,
     const char *(*name_of)(uint8_t ordinal), uint8_t count, uint8_t fallback)
 {
-    const char *name = json_get_text(object, key, "");
-    uint64_t ordinal = json_get_u64(object, key, count);
+    const char *name = remoting_json_text(object, key);
+    int64_t ordinal = remoting_json_i64(object, key, count);
 
     for (uint8_t i = 0; i < count; i++) {
         if (ordinal == i || strcasecmp(name, name_of(i)) == 0)
@@ -72,11 +73,9 @@ static uint8_t enum_of(const struct json_value *object, const char *key,
 
 static int64_t version_of(const struct json_value *json)
 {
-    uint64_t version;
+    int64_t version = remoting_json_i64(json, "subVersion", 0);
 
-    if (text_parse_u64(text_of(json, "subVersion"), &version) != STATUS_OK)
-        version = json_get_u64(json, "subVersion", 0);
-    return version <= INT64_MAX ? (int64_t)version : 0;
+    return version > 0 ? version : 0;
 }
 
 static int compare_subscriptions(const void *left, const void *right)
@@ -146,7 +145,7 @@ static enum status read_consumer(const struct json_value *json,
     struct member_description description, struct arena *arena,
     struct remoting_heartbeat_consumer *out)
 {
-    const struct json_value *set = json_get(json, "subscriptionDataSet");
+    const struct json_value *set = remoting_json_get(json, "subscriptionDataSet");
     size_t count = json_count(set);
 
     if (count > REMOTING_HEARTBEAT_SUBSCRIPTIONS_MAX) {
@@ -213,10 +212,10 @@ static enum status read_producers(
 enum status remoting_heartbeat_decode(const struct json_value *json, uint8_t language,
     uint32_t version, struct arena *arena, struct remoting_heartbeat *out, const char **why)
 {
-    const struct json_value *producers = json_get(json, "producerDataSet");
-    const struct json_value *set = json_get(json, "consumerDataSet");
+    const struct json_value *producers = remoting_json_get(json, "producerDataSet");
+    const struct json_value *set = remoting_json_get(json, "consumerDataSet");
     struct remoting_heartbeat heartbeat = { .is_partial =
-                                                json_get_bool(json, "withoutSub", false) };
+                                                remoting_json_bool(json, "withoutSub", false) };
 
     *why = remoting_heartbeat_client_fault(text_of(json, "clientID"));
     if (u64_max(json_count(producers), json_count(set)) > REMOTING_HEARTBEAT_GROUPS_MAX)

@@ -7,7 +7,7 @@
  *                              "subVersion":1795331864034}]}]}
  *
  * C++ clients write the enums as ordinals and `subVersion` as a text, and leave out empty sets. Go
- * clients differ in the case of the model's name. */
+ * clients differ in the case of the model's name, and a .NET client capitalises all names. */
 #pragma once
 
 #include "net/json.h"

@@ -8,6 +8,7 @@
 #include "compute/broker/clients/classic_groups.h"
 #include "compute/broker/consume/topic_uses.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/message/remoting_json.h"
 #include "compute/gateway/remoting/remoting_heartbeat.h"
 #include "compute/gateway/remoting/remoting_op.h"
 #include "compute/router/ask_all.h"
@@ -220,7 +221,7 @@ static void on_group(struct request *request, const struct view_group *group)
 static bool copy_text(
     struct remoting_op *op, const struct json_value *object, const char *key, struct bytes *out)
 {
-    struct bytes text = bytes_from_text(json_get_text(object, key, ""));
+    struct bytes text = bytes_from_text(remoting_json_text(object, key));
 
     if (text.size_bytes > NAME_BYTES_MAX)
         return remoting_op_refuse(
@@ -247,7 +248,7 @@ static bool read_queues(struct locking *locking, const struct json_value *set)
         const struct json_value *json = json_at(set, i);
         struct named_queue *queue = &locking->queues[i];
 
-        queue->number = json_get_i64(json, "queueId", -1);
+        queue->number = remoting_json_i64(json, "queueId", -1);
         if (!copy_text(op, json, "topic", &queue->topic_name) ||
             !copy_text(op, json, "brokerName", &queue->broker_name))
             return false;
@@ -275,7 +276,7 @@ static bool read_request(struct locking *locking, const struct json_value *json)
         return false;
     }
     return request_may(&op->base, ACCESS_SUB, ACCESS_GROUP, locking->group_name) &&
-           read_queues(locking, json_get(json, "mqSet"));
+           read_queues(locking, remoting_json_get(json, "mqSet"));
 }
 
 static void begin(struct remoting_op *op, enum ask_verb verb)

@@ -9,14 +9,16 @@
  * The group's resent copies have a queue of the same number in every shard. So `queue` names one of
  * them as QUEUES_MAX plus the shard's number. The text is not signed: a user who may consume in a
  * group could acknowledge its messages anyway. */
+#include <strings.h>
+
 #include "base/text.h"
 #include "compute/broker/consume/ack.h"
 #include "compute/broker/consume/receive.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/message/remoting_json.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
 #include "compute/gateway/remoting/remoting_route.h"
-#include "net/json.h"
 
 #define NS_PER_MS        UINT64_C(1000000)
 #define WAIT_MS_MAX      15000 /* clients wait a little longer than they ask for */
@@ -72,9 +74,9 @@ void remoting_pop_assignment(struct remoting_op *op)
 
     if (body == NULL)
         return;
-    const char *topic = json_get_text(body, "topic", "");
+    const char *topic = remoting_json_text(body, "topic");
     if (check_names(
-            op, bytes_from_text(topic), bytes_from_text(json_get_text(body, "consumerGroup", ""))))
+            op, bytes_from_text(topic), bytes_from_text(remoting_json_text(body, "consumerGroup"))))
         answer_assignment(op, topic);
     json_release(body);
 }
@@ -85,7 +87,7 @@ void remoting_pop_mode(struct remoting_op *op)
 
     if (body == NULL)
         return;
-    if (strcmp(json_get_text(body, "mode", ""), "POP") == 0)
+    if (strcasecmp(remoting_json_text(body, "mode"), "POP") == 0)
         remoting_op_answer_body(op, BYTES_NONE);
     else
         remoting_op_refuse(op, REMOTING_NOT_SUPPORTED,

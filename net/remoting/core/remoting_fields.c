@@ -2,6 +2,17 @@
 #include "base/text.h"
 #include "net/remoting/core/remoting_frame.h"
 
+bool remoting_name_matches(struct bytes key, const char *name)
+{
+    for (size_t i = 0; i < key.size_bytes; i++) {
+        if (key.base[i] == '_' || key.base[i] == '-')
+            continue;
+        if (*name == 0 || (key.base[i] | 0x20) != (*name++ | 0x20))
+            return false;
+    }
+    return *name == 0;
+}
+
 struct bytes remoting_frame_field(const struct remoting_frame *frame, const char *key)
 {
     struct bytes wanted = bytes_from_text(key);

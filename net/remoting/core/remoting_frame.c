@@ -344,22 +344,57 @@ static uint8_t language_of(struct bytes text)
         if (bytes_equal_text(text, languages[i]))
             return (uint8_t)i;
     }
+    for (size_t i = 0; i < ARRAY_COUNT(languages); i++) {
+        if (remoting_name_matches(text, languages[i]))
+            return (uint8_t)i;
+    }
     return (uint8_t)int_of(text, LANGUAGE_OTHER);
 }
 
-static void json_set_member(struct remoting_frame *out, struct bytes key, struct bytes value)
+enum header_member {
+    HEADER_CODE,
+    HEADER_OPAQUE,
+    HEADER_FLAG,
+    HEADER_VERSION,
+    HEADER_LANGUAGE,
+    HEADER_FIELDS,
+    HEADER_FORM, /* Java sends it with every request, and it has no effect */
+    HEADER_REMARK,
+    HEADER_OTHER,
+};
+
+/* The first loop is unrolled, so that the usual spelling costs only comparisons with constants. */
+static inline enum header_member header_member_of(struct bytes key)
 {
-    if (bytes_equal(key, BYTES_LITERAL("code")))
+    static const char *const names[HEADER_OTHER] = { "code", "opaque", "flag", "version",
+        "language", "extFields", "serializeTypeCurrentRPC", "remark" };
+
+#pragma GCC unroll 8
+    for (int i = 0; i < HEADER_OTHER; i++) {
+        if (bytes_equal(key, bytes_make(names[i], strlen(names[i]))))
+            return (enum header_member)i;
+    }
+    for (int i = 0; i < HEADER_OTHER; i++) {
+        if (remoting_name_matches(key, names[i]))
+            return (enum header_member)i;
+    }
+    return HEADER_OTHER;
+}
+
+static void json_set_member(
+    struct remoting_frame *out, enum header_member member, struct bytes value)
+{
+    if (member == HEADER_CODE)
         out->code = int_of(value, -1);
-    else if (bytes_equal(key, BYTES_LITERAL("opaque")))
+    else if (member == HEADER_OPAQUE)
         out->opaque = int_of(value, 0);
-    else if (bytes_equal(key, BYTES_LITERAL("flag")))
+    else if (member == HEADER_FLAG)
         out->flags = (uint32_t)int_of(value, 0);
-    else if (bytes_equal(key, BYTES_LITERAL("version")))
+    else if (member == HEADER_VERSION)
         out->version = int_of(value, 0);
-    else if (bytes_equal(key, BYTES_LITERAL("language")))
+    else if (member == HEADER_LANGUAGE)
         out->language = language_of(value);
-    else if (bytes_equal(key, BYTES_LITERAL("remark")))
+    else if (member == HEADER_REMARK)
         out->remark = value;
 }
 
@@ -371,12 +406,14 @@ static MUST_USE enum status json_decode(
 
     for (bool is_first = true; (status = json_member(&in, is_first, &key)) == STATUS_OK;
         is_first = false) {
-        if (bytes_equal(key, BYTES_LITERAL("extFields")) && json_peek(&in) == '{') {
+        enum header_member member = header_member_of(key);
+
+        if (member == HEADER_FIELDS && json_peek(&in) == '{') {
             TRY(json_fields(&in, fields));
             continue;
         }
         TRY(json_value(&in, &value));
-        json_set_member(out, key, value);
+        json_set_member(out, member, value);
     }
     (void)json_peek(&in); /* C++ clients end their header with a line break */
     return status == STATUS_END && in.at == in.end ? STATUS_OK : STATUS_INVALID;

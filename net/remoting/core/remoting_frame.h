@@ -93,7 +93,10 @@ MUST_USE enum status remoting_frame_prefix(struct bytes first, struct remoting_p
 MUST_USE enum status remoting_frame_decode(
     uint8_t *bytes, size_t size_bytes, struct arena *arena, struct remoting_frame *out);
 
-/* Returns an empty slice if the field is missing. */
+/* Returns true if a client's JSON name stands for `name`, which consists of letters. As in
+ * fastjson, the letter case, underscores and hyphens do not count. */
+bool remoting_name_matches(struct bytes key, const char *name);
+/* Returns an empty slice if the field is missing. Its key must match exactly. */
 struct bytes remoting_frame_field(const struct remoting_frame *frame, const char *key);
 /* Returns false if the text is not a decimal number of 64 bits. */
 MUST_USE bool remoting_parse_i64(struct bytes text, int64_t *out);

@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "compute/gateway/remoting/admin/remoting_admin.h"
 #include "compute/gateway/remoting/admin/remoting_wish.h"
-#include "net/json.h"
+#include "compute/gateway/remoting/message/remoting_json.h"
 
 #define UPDATE_AND_CREATE_TOPIC 17 /* has the same header */
 
@@ -64,12 +64,13 @@ static bool queue_check(
     if (json_count(places) == 0)
         return SAY("hostedQueues: queue %u is missing, but this broker has all queues", queue);
     const struct json_value *place = json_at(places, 0);
-    if (json_count(places) > 1 || strcmp(json_get_text(place, "bname", ""), broker_name) != 0 ||
-        json_get_i64(place, "queueId", -1) != queue)
+    if (json_count(places) > 1 || strcmp(remoting_json_text(place, "bname"), broker_name) != 0 ||
+        remoting_json_i64(place, "queueId", -1) != queue)
         return SAY("hostedQueues: queue %u cannot move: it is queue %u of the broker \"%s\"", queue,
             queue, broker_name);
-    if (json_get_i64(place, "logicOffset", 0) != 0 || json_get_i64(place, "startOffset", 0) != 0 ||
-        json_get_i64(place, "endOffset", -1) != -1)
+    if (remoting_json_i64(place, "logicOffset", 0) != 0 ||
+        remoting_json_i64(place, "startOffset", 0) != 0 ||
+        remoting_json_i64(place, "endOffset", -1) != -1)
         return SAY("hostedQueues: queue %u needs logicOffset 0, startOffset 0 and endOffset -1, "
                    "because its offsets cannot be shifted",
             queue);
@@ -79,21 +80,22 @@ static bool queue_check(
 static bool mapping_check(const struct remoting_op *op, const struct json_value *mapping,
     const char *broker_name, uint32_t queue_count, char *why)
 {
-    if (!bytes_equal_text(remoting_op_field(op, "topic"), json_get_text(mapping, "topic", "")))
+    if (!bytes_equal_text(remoting_op_field(op, "topic"), remoting_json_text(mapping, "topic")))
         return SAY("topic: the mapping is for another topic");
-    if (strcmp(json_get_text(mapping, "bname", ""), broker_name) != 0)
+    if (strcmp(remoting_json_text(mapping, "bname"), broker_name) != 0)
         return SAY("bname: all queues are on the broker \"%s\"", broker_name);
-    if (json_get_i64(mapping, "totalQueues", -1) != queue_count ||
+    if (remoting_json_i64(mapping, "totalQueues", -1) != queue_count ||
         remoting_frame_number(&op->frame, "readQueueNums", -1) != queue_count ||
         remoting_frame_number(&op->frame, "writeQueueNums", -1) != queue_count)
         return SAY("totalQueues: it must equal readQueueNums and writeQueueNums, because all "
                    "queues are on the broker \"%s\"",
             broker_name);
+    const struct json_value *hosted = remoting_json_get(mapping, "hostedQueues");
     for (uint32_t queue = 0; queue < queue_count; queue++) {
         char key[16];
 
         (void)text_format(key, sizeof(key), "%u", queue);
-        if (!queue_check(json_get(json_get(mapping, "hostedQueues"), key), queue, broker_name, why))
+        if (!queue_check(json_get(hosted, key), queue, broker_name, why))
             return false;
     }
     return true;

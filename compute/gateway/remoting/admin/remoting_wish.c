@@ -2,8 +2,10 @@
  * refused: none is dropped in silence. */
 #include "compute/gateway/remoting/admin/remoting_wish.h"
 
+#include <strings.h>
+
 #include "base/text.h"
-#include "net/json.h"
+#include "compute/gateway/remoting/message/remoting_json.h"
 #include "net/proto/group_defaults.h"
 #include "net/proto/lite.h"
 
@@ -164,15 +166,15 @@ static bool topic_config_take(
 {
     struct meta_topic *topic = &wish->row.topic;
     struct topic_attributes attributes = { topic, false, why };
-    struct bytes name = arena_copy(arena, bytes_from_text(json_get_text(config, "topicName", "")));
+    struct bytes name = arena_copy(arena, bytes_from_text(remoting_json_text(config, "topicName")));
 
     wish->row.table = META_TABLE_TOPIC;
     if (!name_take(name.base == NULL ? BYTES_NONE : name, topic, why) ||
-        !numbers_take(json_get_i64(config, "readQueueNums", 16),
-            json_get_i64(config, "writeQueueNums", 16), json_get_i64(config, "perm", 6), topic,
-            why))
+        !numbers_take(remoting_json_i64(config, "readQueueNums", 16),
+            remoting_json_i64(config, "writeQueueNums", 16), remoting_json_i64(config, "perm", 6),
+            topic, why))
         return false;
-    json_each_scalar(json_get(config, "attributes"), topic_attribute_visit, &attributes);
+    json_each_scalar(remoting_json_get(config, "attributes"), topic_attribute_visit, &attributes);
     return !attributes.is_refused;
 }
 
@@ -192,15 +194,16 @@ static bool is_default_ladder(const struct json_value *list)
 
 static bool retry_take(const struct json_value *policy, struct meta_group *group, char *why)
 {
-    const struct json_value *list = json_get(json_get(policy, "customizedRetryPolicy"), "next");
-    const struct json_value *growth = json_get(policy, "exponentialRetryPolicy");
+    const struct json_value *list =
+        remoting_json_get(remoting_json_get(policy, "customizedRetryPolicy"), "next");
+    const struct json_value *growth = remoting_json_get(policy, "exponentialRetryPolicy");
     bool is_known = true;
 
-    if (strcmp(json_get_text(policy, "type", ""), "EXPONENTIAL") == 0) {
+    if (strcasecmp(remoting_json_text(policy, "type"), "EXPONENTIAL") == 0) {
         group->retry = META_RETRY_EXPONENTIAL;
-        is_known = json_get_u64(growth, "initial", 5000) == 5000 &&
-                   json_get_u64(growth, "max", 7200000) == 7200000 &&
-                   json_get_u64(growth, "multiplier", 2) == 2;
+        is_known = remoting_json_i64(growth, "initial", 5000) == 5000 &&
+                   remoting_json_i64(growth, "max", 7200000) == 7200000 &&
+                   remoting_json_i64(growth, "multiplier", 2) == 2;
     } else if (json_count(list) > 0 && !is_default_ladder(list)) {
         group->retry = META_RETRY_FIXED;
         group->retry_fixed_ms = json_at_u64(list, 0, 0);
@@ -255,21 +258,21 @@ static void group_attribute_visit(const char *key, const char *value, void *cont
 static bool group_take(
     const struct json_value *config, struct arena *arena, struct meta_group *group, char *why)
 {
-    int64_t retry_count = json_get_i64(config, "retryMaxTimes", GROUP_ATTEMPTS_DEFAULT - 1);
+    int64_t retry_count = remoting_json_i64(config, "retryMaxTimes", GROUP_ATTEMPTS_DEFAULT - 1);
 
-    group->name = arena_copy(arena, bytes_from_text(json_get_text(config, "groupName", "")));
+    group->name = arena_copy(arena, bytes_from_text(remoting_json_text(config, "groupName")));
     if (group->name.base == NULL || group->name.size_bytes == 0 ||
         group->name.size_bytes > NAME_BYTES_MAX)
         return SAY("groupName: a group's name has 1 to %d characters", GROUP_NAME_BYTES_MAX);
     if (retry_count < 0 || retry_count >= UINT32_MAX)
         return SAY("retryMaxTimes: a message is delivered again 0 to 999 times");
-    if (json_get_i64(config, "retryQueueNums", 1) < 1)
+    if (remoting_json_i64(config, "retryQueueNums", 1) < 1)
         return SAY("retryQueueNums: TideMQ does not drop failed messages; give 1, and limit the "
                    "retries with retryMaxTimes or the consumer's maxReconsumeTimes");
-    group->is_paused = !json_get_bool(config, "consumeEnable", true);
-    group->fifo = json_get_bool(config, "consumeMessageOrderly", false);
+    group->is_paused = !remoting_json_bool(config, "consumeEnable", true);
+    group->fifo = remoting_json_bool(config, "consumeMessageOrderly", false);
     group->max_attempts = (uint32_t)retry_count + 1;
-    return retry_take(json_get(config, "groupRetryPolicy"), group, why);
+    return retry_take(remoting_json_get(config, "groupRetryPolicy"), group, why);
 }
 
 static bool group_config_take(
@@ -279,7 +282,7 @@ static bool group_config_take(
 
     wish->row.table = META_TABLE_GROUP;
     wish->row.group.retry = META_RETRY_LADDER;
-    json_each_scalar(json_get(config, "attributes"), group_attribute_visit, &attributes);
+    json_each_scalar(remoting_json_get(config, "attributes"), group_attribute_visit, &attributes);
     wish->row.group.is_lite_exclusive = attributes.is_lite_exclusive;
     wish->named = attributes.has_lite_model ? GROUP_NAMES_LITE_MODEL : 0;
     return !attributes.is_refused && group_take(config, arena, &wish->row.group, why);
@@ -335,7 +338,7 @@ static bool list_take(
     if (!body_parse(frame, "list", &body, why))
         return false;
     const struct json_value *list =
-        json_get(body, has_topics ? "topicConfigList" : "groupConfigList");
+        remoting_json_get(body, has_topics ? "topicConfigList" : "groupConfigList");
     bool is_good = wishes_make(arena, json_count(list), out, why);
     for (uint32_t i = 0; is_good && i < out->count; i++) {
         const struct json_value *config = json_at(list, i);

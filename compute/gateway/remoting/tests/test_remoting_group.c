@@ -571,3 +571,16 @@ Test(remoting_group, a_release_notifies_the_members_on_other_nodes, .init = begi
     cr_assert_eq(notifications(&b), 1);
     expect_trace("join 201 b, unlock 0 a, unlock 1 a");
 }
+
+Test(remoting_group, names_of_locks_and_checks_may_have_any_letter_case, .init = begin, .fini = end)
+{
+    cr_assert_eq(call(&a, (struct classic_request){ .code = 41,
+                              .body = "{'ConsumerGroup':'g','ClientId':'a','MqSet':["
+                                      "{'BrokerName':'x','QueueId':1,'Topic':'orders'}]}" }),
+        0);
+    expect_body("{'lockOKMQSet':[" QUEUE("orders", "1") "]}");
+    cr_assert_eq(call(&a, (struct classic_request){ .code = 46,
+                              .body = "{'SubscriptionData':{'ExpressionType':'SQL92',"
+                                      "'SubString':'a >'}}" }),
+        23);
+}

@@ -138,3 +138,30 @@ Test(remoting_heartbeat, ids_groups_and_subscriptions_are_limited)
     cr_assert(one.is_sql);
     cr_assert_eq(filter_sql_compile(one.expression, &arena, &sql, why), STATUS_INVALID);
 }
+
+/* The .NET client NewLife.RocketMQ writes these names, and null for a set that it does not have. */
+Test(remoting_heartbeat, names_may_have_any_letter_case)
+{
+    cr_assert_eq(decode("{'clientID':'c','consumerDataSet':[{'groupName':'g','consumeFromWhere':4,"
+                        "'consumeType':0,'messageModel':0,'subscriptionDataSet':[{'topic':'t',"
+                        "'expressionType':'SQL92','subString':'a > 1','subVersion':7}]}]}"),
+        STATUS_OK);
+    struct bytes usual = heartbeat.consumers[0].description;
+
+    cr_assert_eq(decode("{'ClientID':'c','ProducerDataSet':[{'GroupName':'p'}],'ConsumerDataSet':["
+                        "{'GroupName':'g','ConsumeFromWhere':4,'ConsumeType':0,'MessageModel':0,"
+                        "'SubscriptionDataSet':[{'Topic':'t','ExpressionType':'SQL92',"
+                        "'TagsSet':null,'SubString':'a > 1','SubVersion':7}]}]}"),
+        STATUS_OK);
+    cr_assert(bytes_equal_text(heartbeat.client, "c"));
+    cr_assert(heartbeat.producer_count == 1 && bytes_equal_text(heartbeat.producers[0], "p"));
+    cr_assert(heartbeat.consumer_count == 1 && bytes_equal_text(heartbeat.consumers[0].group, "g"));
+    cr_assert(bytes_equal(heartbeat.consumers[0].description, usual));
+    cr_assert_eq(heartbeat.consumers[0].versions[0], 7);
+
+    cr_assert_eq(decode("{'client_id':'c','WITHOUTSUB':true}"), STATUS_OK);
+    cr_assert(heartbeat.is_partial);
+    cr_assert_eq(decode("{'CLIENTID':'other','clientID':'exact'}"), STATUS_OK);
+    cr_assert(bytes_equal_text(heartbeat.client, "exact"));
+    cr_assert_eq(decode("{'clientI':'c','clientIDs':'c'}"), STATUS_INVALID);
+}

@@ -40,6 +40,11 @@ Test(remoting_pop, all_queues_are_assigned_as_one)
     request.body = "{\"topic\":\"%RETRY%g\",\"consumerGroup\":\"g\"}";
     cr_assert_eq(classic_call(request), 0);
     CLASSIC_EXPECT_HAS("\"messageQueueAssignments\":[]");
+    request.body = "{\"Topic\":\"orders\",\"ConsumerGroup\":\"g\",\"Mode\":\"Pop\"}";
+    cr_assert_eq(classic_call(request), 0);
+    CLASSIC_EXPECT_HAS("\"topic\":\"orders\"");
+    request.code = 401;
+    cr_assert_eq(classic_call(request), 0);
 }
 
 Test(remoting_pop, a_message_returns_until_it_is_acknowledged)

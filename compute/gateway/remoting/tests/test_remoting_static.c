@@ -49,6 +49,8 @@ Test(remoting_static, a_plain_mapping_creates_the_topic)
     cr_assert_eq(classic_call(classic_about(105, "AK", "shuffle")), 0);
     CLASSIC_EXPECT_HAS("\"readQueueNums\":2");
     cr_expect_eq(create_with("{0:", "{\"0\":"), 0, "%s", classic.heard.remark);
+    cr_expect_eq(create_with("hostedQueues", "HostedQueues"), 0, "%s", classic.heard.remark);
+    cr_expect_eq(create_with("queueId", "QueueId"), 0, "%s", classic.heard.remark);
     cr_expect_eq(create_with("__global__", "\\\"1:\\\\"), 0, "%s", classic.heard.remark);
 }
 

@@ -86,6 +86,9 @@ Test(remoting_wish, wishes_for_groups)
         { "\"groupRetryPolicy\":{\"customizedRetryPolicy\":{\"next\":[70,80]}}", "one interval" },
         { "\"retryMaxTimes\":-1", "0 to 999" },
         { "\"consumeEnable\":false", "0 17 0 0 1" },
+        { "\"ConsumeMessageOrderly\":\"true\",\"RetryMaxTimes\":\"2\"", "1 3 0 0" },
+        { "\"GroupRetryPolicy\":{\"Type\":\"exponential\"}", "0 17 1 0" },
+        { "\"GroupRetryPolicy\":{\"CustomizedRetryPolicy\":{\"Next\":[70]}}", "0 17 2 70" },
         { "\"a\":", "no SubscriptionGroupConfig" },
     };
     struct meta_group group;
@@ -99,4 +102,25 @@ Test(remoting_wish, wishes_for_groups)
                 group.retry, (unsigned long long)group.retry_fixed_ms, group.is_paused);
         cr_expect_not_null(strstr(why, cases[i].said), "case %u: %s", i, why);
     }
+}
+
+/* The keys of the attributes are data, so their letter case counts. */
+Test(remoting_wish, names_in_a_list_may_have_any_letter_case)
+{
+    struct remoting_wishes wishes;
+
+    cr_assert_eq(decode("{\"code\":18}",
+                     "{\"TopicConfigList\":[{\"TopicName\":\"t\",\"ReadQueueNums\":3,"
+                     "\"WriteQueueNums\":2,\"Perm\":4,\"Attributes\":{\"queue.type\":\"SimpleCQ\","
+                     "\"message.type\":\"FIFO\"}}]}"),
+        STATUS_OK);
+    cr_assert(remoting_wish_all(&request, &arena, &wishes, why), "%s", why);
+    const struct meta_topic *topic = &wishes.at[0].row.topic;
+    cr_expect(bytes_equal_text(topic->name, "t") && topic->type == META_TOPIC_FIFO);
+    cr_expect(topic->queue_count == 3 && topic->write_queue_count == 2);
+    cr_expect_eq(topic->permission, META_PERM_READ);
+    cr_assert_eq(decode("{\"code\":18}", "{\"topicConfigList\":[{\"topicName\":\"t\","
+                                         "\"attributes\":{\"Message.Type\":\"FIFO\"}}]}"),
+        STATUS_OK);
+    cr_expect_not(remoting_wish_all(&request, &arena, &wishes, why));
 }

@@ -233,3 +233,18 @@ Test(remoting_frame, limits)
     for (unsigned i = 0; i < ARRAY_COUNT(prefixes); i++)
         cr_expect_eq(remoting_frame_prefix(bytes_make(prefixes[i], 8), &prefix), STATUS_INVALID);
 }
+
+/* The fields are a map at Apache's broker, so only the names around them are matched loosely. */
+Test(remoting_frame, names_of_a_json_header_may_have_any_letter_case)
+{
+    cr_assert_eq(decode("{\"Code\":105,\"LANGUAGE\":\"go\",\"Opaque\":7,\"Flag\":2,\"Version\":9,"
+                        "\"Remark\":\"r\",\"ext_fields\":{\"topic\":\"T\",\"QueueId\":1},"
+                        "\"codes\":1,\"cod\":2,\"\":3,\"_\":4}",
+                     ""),
+        STATUS_OK);
+    cr_expect(request.code == 105 && request.opaque == 7 && request.flags == 2);
+    cr_expect(request.language == REMOTING_LANGUAGE_GO && request.version == 9);
+    cr_expect(bytes_equal_text(request.remark, "r"));
+    cr_expect(bytes_equal_text(remoting_frame_field(&request, "topic"), "T"));
+    cr_expect_eq(remoting_frame_field(&request, "queueId").size_bytes, 0);
+}
