@@ -58,8 +58,12 @@ static bool attribute_take(struct bytes attribute, struct meta_topic *topic, cha
         { "+message.type=PRIORITY", META_TOPIC_PRIORITY },
         { "+message.type=MIXED", META_TOPIC_MIXED },
         { "+message.type=UNSPECIFIED", 0 },
+        /* The queue type only selects the format of Apache's index files. */
         { "+queue.type=SimpleCQ", 0 },
+        { "+queue.type=BatchCQ", 0 },
+        { "-queue.type", 0 },
         { "+cleanup.policy=DELETE", 0 },
+        { "-cleanup.policy", 0 },
         { "", 0 },
     };
 

@@ -45,6 +45,9 @@ Test(remoting_wish, wishes_for_topics)
         { "8", "6", "", "0 3 8" },
         { "0", "2", "+message.type=FIFO", "2 2 4" },
         { "4096", "5", "+queue.type=SimpleCQ,+message.type=TRANSACTION,", "4 1 4096" },
+        { "8", "6", "+queue.type=BatchCQ", "0 3 8" },
+        { "8", "6", "-queue.type,-cleanup.policy", "0 3 8" },
+        { "8", "6", "+queue.type=Other", "is not supported" },
         { "4097", "6", "", "1 to 4096 queues" },
         { "-1", "6", "", "1 to 4096 queues" },
         { "8", "1", "", "perm:" },
@@ -111,7 +114,7 @@ Test(remoting_wish, names_in_a_list_may_have_any_letter_case)
 
     cr_assert_eq(decode("{\"code\":18}",
                      "{\"TopicConfigList\":[{\"TopicName\":\"t\",\"ReadQueueNums\":3,"
-                     "\"WriteQueueNums\":2,\"Perm\":4,\"Attributes\":{\"queue.type\":\"SimpleCQ\","
+                     "\"WriteQueueNums\":2,\"Perm\":4,\"Attributes\":{\"queue.type\":\"BatchCQ\","
                      "\"message.type\":\"FIFO\"}}]}"),
         STATUS_OK);
     cr_assert(remoting_wish_all(&request, &arena, &wishes, why), "%s", why);
