@@ -55,8 +55,10 @@ struct conn {
     struct tls *tls;                      /* NULL: clear, or closed */
     const struct conn_handlers *handlers; /* borrowed */
     void *context;
+    void (*on_reset)(struct conn *conn, void *context); /* NULL: a failed write ends it */
     struct sm sm;
     enum status reason;
+    enum status input_end; /* TLS: ends it when the reader has taken all bytes; OK: none yet */
 
     struct chunk_queue plain; /* TLS only: not encrypted yet */
     struct chunk_queue wire;
@@ -68,6 +70,7 @@ struct conn {
     bool is_paused;   /* by the session */
     bool is_reading;  /* the stream was told to read */
     bool is_ended;    /* the stream reported its end: no more reads */
+    bool is_reset;    /* a write has failed, and only reading goes on */
     bool closes_last;
     bool is_shut_down; /* our half is closed */
     bool is_turning;  /* turn_req is in flight */
@@ -324,6 +327,17 @@ static bool conn_encrypt(struct conn *conn)
     return true;
 }
 
+static void conn_on_write_failed(struct conn *conn)
+{
+    if (conn->on_reset == NULL || conn->sm.now != OPEN) {
+        conn_end(conn, STATUS_DISCONNECTED);
+        return;
+    }
+    conn->is_reset = true;
+    conn_flush(conn);
+    conn->on_reset(conn, conn->context);
+}
+
 static void conn_on_written(struct env_req *req)
 {
     struct conn *conn = CONTAINER_OF(req, struct conn, write_req);
@@ -333,7 +347,7 @@ static void conn_on_written(struct env_req *req)
     if (conn->sm.now >= CLOSING)
         return;
     if (req->status != STATUS_OK) {
-        conn_end(conn, STATUS_DISCONNECTED);
+        conn_on_write_failed(conn);
         return;
     }
     if (conn_pending_bytes(conn) > conn->write_limit_bytes)
@@ -366,6 +380,13 @@ void conn_flush(struct conn *conn)
 
     if (conn->writing_bytes > 0 || conn->sm.now >= CLOSING)
         return;
+    if (conn->is_reset) {
+        queue_clear(&conn->plain, conn->env->mem);
+        queue_clear(&conn->wire, conn->env->mem);
+        if (conn->sm.now == DRAINING)
+            conn_end(conn, conn->reason);
+        return;
+    }
     if (conn->tls != NULL && conn->sm.now != HANDSHAKING && !conn->tls_failed) {
         if (!conn_encrypt(conn))
             return;
@@ -387,7 +408,8 @@ void conn_flush(struct conn *conn)
 
 void conn_write(struct conn *conn, struct bytes data)
 {
-    if (data.size_bytes == 0 || (conn->sm.now != OPEN && conn->sm.now != HANDSHAKING))
+    if (data.size_bytes == 0 || conn->is_reset ||
+        (conn->sm.now != OPEN && conn->sm.now != HANDSHAKING))
         return;
     size_t pending = conn->plain.bytes + conn->wire.bytes + data.size_bytes;
     if (pending > conn->write_limit_bytes * CONN_CUT_OFF_FACTOR) {
@@ -465,8 +487,8 @@ static void conn_pump(struct conn *conn)
         if (conn->sm.now != OPEN)
             return;
         if (status == STATUS_END) {
-            conn_end(conn, STATUS_END);
-            return;
+            conn->input_end = STATUS_END;
+            break;
         }
         if (status != STATUS_OK) {
             conn_refuse(conn);
@@ -475,6 +497,9 @@ static void conn_pump(struct conn *conn)
         if (size < sizeof(buffer))
             break;
     }
+    if (conn->sm.now == OPEN && conn->input_end != STATUS_OK &&
+        (conn->on_reset == NULL || !conn->is_paused))
+        conn_end(conn, conn->input_end);
     if (conn->sm.now == OPEN && tls_cipher_pending(conn->tls) > 0 && conn_take_cipher(conn))
         conn_turn_wanted(conn);
 }
@@ -511,6 +536,12 @@ static void conn_on_read(
         if (status == STATUS_END && conn->sm.now == DRAINING && !conn->is_shut_down)
             return;
         bool is_cut = conn->tls != NULL && conn->sm.now == OPEN; /* without close_notify */
+        if (is_cut && conn->on_reset != NULL && conn->pump_wanted) {
+            /* Reading has just resumed, and the session may still hold bytes. */
+            if (conn->input_end == STATUS_OK)
+                conn->input_end = STATUS_DISCONNECTED;
+            return;
+        }
         conn_end(conn, status == STATUS_END && !is_cut ? STATUS_END : STATUS_DISCONNECTED);
         return;
     }
@@ -606,6 +637,11 @@ void conn_set_handlers(struct conn *conn, const struct conn_handlers *handlers, 
 {
     conn->handlers = handlers;
     conn->context = context;
+}
+
+void conn_read_past_reset(struct conn *conn, void (*on_reset)(struct conn *conn, void *context))
+{
+    conn->on_reset = on_reset;
 }
 
 void conn_close(struct conn *conn, uint64_t linger_ms)

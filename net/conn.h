@@ -63,6 +63,11 @@ struct conn *conn_create(const struct conn_options *options);
 void conn_secure(struct conn *conn, struct tls_context *tls, struct bytes received);
 /* Another session takes over (the port's sniffer hands on). */
 void conn_set_handlers(struct conn *conn, const struct conn_handlers *handlers, void *context);
+/* A failed write normally ends the connection, and drops the peer's last bytes with it. After this
+ * call the connection ends only when they have been read, which may pause as usual. Writes are
+ * dropped from the failure on. `on_reset` reports the failure once, and should limit the time that
+ * is left. */
+void conn_read_past_reset(struct conn *conn, void (*on_reset)(struct conn *conn, void *context));
 /* Copies. Bytes written while closing are dropped. Never fails: a caller that ignores
  * conn_is_writable() is cut off (the connection closes) at 4 x write_limit_bytes. */
 void conn_write(struct conn *conn, struct bytes data);

@@ -6,7 +6,8 @@
  *
  * A cut holds the wire: nothing arrives until it is healed; a writer stops when UNREAD_BYTES_MAX
  * bytes were not read by the other side, as TCP's would. A reset is a piece of its own, so a cut
- * holds it, too. */
+ * holds it, too. Linux keeps the bytes that arrived before a reset, and other systems drop them.
+ * Here a reader that has paused finds them, and any other loses them. */
 #include "base/env_sim/env_sim_private.h"
 
 #include <stdio.h>
@@ -287,7 +288,8 @@ static void arrive_execute(struct env_stream *stream)
     case PIECE_RESET:
         stream->end = STATUS_DISCONNECTED;
         pieces_clear(stream, &stream->wire);
-        pieces_clear(stream, &stream->inbox);
+        if (stream->is_reading || stream->on_read == NULL)
+            pieces_clear(stream, &stream->inbox);
         if (stream->peer != NULL)
             stream->peer->peer = NULL;
         stream->peer = NULL;

@@ -456,6 +456,63 @@ NET_SCENARIO(last_bytes_reach_a_peer_that_still_writes)
     tls_pair_close(&tls);
 }
 
+static bool has_seen_reset;
+
+static void note_reset(UNUSED struct conn *conn, void *context)
+{
+    cr_assert_not(has_seen_reset);
+    has_seen_reset = true;
+    fixture_wake(((struct net_end *)context)->fixture);
+}
+
+static void pause_reading(struct net_end *end, UNUSED struct bytes data)
+{
+    conn_read_pause(end->conn);
+}
+
+/* The reader pauses after each part, so with TLS the end arrives while the session holds bytes. */
+NET_SCENARIO(last_bytes_are_read_after_a_write_has_failed)
+{
+    static uint8_t data[40000];
+    struct net_identity plain = { .cluster = 1 };
+    struct tls_pair tls;
+
+    tls_pair_open(&tls, fixture, &plain, &plain);
+    net_fill(data, sizeof(data), 7);
+    for (unsigned with_tls = 0; with_tls < 2; with_tls++) {
+        struct net_pair pair;
+
+        net_pair_init(&pair, fixture);
+        pair.server_options.tls = with_tls ? tls.server : NULL;
+        pair.client_options.tls = with_tls ? tls.client : NULL;
+        pair.server.on_data = pause_reading;
+        net_pair_open(&pair);
+        if (with_tls)
+            fixture_run(fixture, &pair.server.is_secured);
+        has_seen_reset = false;
+        conn_read_past_reset(pair.server.conn, note_reset);
+        conn_read_pause(pair.server.conn);
+        net_end_write(&pair.client, data, sizeof(data));
+        net_end_close(&pair.client, 3600000);
+        fixture_run(fixture, &pair.client.is_closed);
+        while (!has_seen_reset) {
+            cr_assert_not(pair.server.is_closed);
+            net_end_write(&pair.server, "answer", 6);
+            fixture_pause(fixture);
+        }
+        net_end_write(&pair.server, "dropped", 7);
+        cr_assert_eq(conn_pending_bytes(pair.server.conn), 0);
+        while (!pair.server.is_closed) {
+            conn_read_resume(pair.server.conn);
+            fixture_pause(fixture);
+        }
+        cr_assert_eq(pair.server.got_bytes, sizeof(data));
+        cr_assert_arr_eq(pair.server.got, data, sizeof(data));
+        net_pair_close(&pair);
+    }
+    tls_pair_close(&tls);
+}
+
 NET_SCENARIO(a_peer_that_never_closes_is_waited_for_only_so_long)
 {
     struct net_pair pair;

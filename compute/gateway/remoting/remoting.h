@@ -23,6 +23,7 @@
 #define REMOTING_STRANGER_MAX      100u    /* requests without good credentials on a connection */
 #define REMOTING_STRANGER_MS       5000u   /* for a stranger's frame, and between its frames */
 #define REMOTING_TRANSFER_MS       30000u  /* to send a frame, or to read a part of an answer */
+#define REMOTING_LAST_MS           30000u  /* to read the requests of a client that is gone */
 #define REMOTING_IDLE_MS           130000u /* clients close their connections after 120 s */
 #define REMOTING_CHANGES_BURST     500u    /* metadata commands of an instance at this node */
 #define REMOTING_CHANGES_PER_S     100u

@@ -182,6 +182,11 @@ static void ask_shards(struct remoting_op *op)
 
     if (instance == NULL)
         return;
+    /* The group's other members would have to wait until such a lock expires. */
+    if (locking->verb == ASK_LOCK_TAKE && op->peer == NULL) {
+        remoting_op_abandon(op);
+        return;
+    }
     if (!resolve_queues(locking, instance) && !op->base.is_confirmed) {
         remoting_op_confirm(op, ask_shards);
         return;

@@ -364,6 +364,16 @@ void remoting_op_hurry_all(struct remoting_peer *peer)
 
 /* ---- the beginning of an op ------------------------------------------------------------------ */
 
+/* Go does not mark its one-way sends. Other clients repeat a send that got no answer. */
+static bool outlasts_client(const struct remoting_op *op)
+{
+    if (is_send(op))
+        return (op->frame.flags & REMOTING_FLAG_ONEWAY) != 0 ||
+               op->frame.language == REMOTING_LANGUAGE_GO;
+    return (op->call->flags & REMOTING_CALL_LAST) != 0 ||
+           BUG(op->remoting->env, gone_client_served);
+}
+
 static void op_run(struct remoting_op *op)
 {
     struct remoting_peer *peer = op->origin;
@@ -371,6 +381,10 @@ static void op_run(struct remoting_op *op)
     bool is_new = peer->tenant == NULL;
     char why[TENANT_TEXT_BYTES];
 
+    if ((op->peer == NULL || peer->is_gone) && !outlasts_client(op)) {
+        op_finish(op);
+        return;
+    }
     if ((peer->op_count > REMOTING_REQUESTS_MAX ||
             op->remoting->op_count > broker->request_limit) &&
         !remoting_buffer_takes(op)) {

@@ -6,8 +6,9 @@
  * that. Before it waits for a callback, it holds the request (request.h). If request_resume() then
  * returns false, the gateway has already answered, because the call's time was over.
  *
- * A closed connection abandons nothing: clients close right behind their one-way requests. The
- * answer to such a request, and to a one-way request, is dropped. */
+ * A closed connection abandons no running op: clients close right behind their last requests. The
+ * answer to such a request, and to a one-way request, is dropped. If the client is gone before an
+ * op runs, only a call with REMOTING_CALL_LAST and a one-way send are still carried out. */
 #pragma once
 
 #include "compute/broker/request.h"
@@ -29,6 +30,7 @@ typedef void (*remoting_op_next)(struct remoting_op *op);
 #define REMOTING_CALL_BASIC 2u /* it works below format 14 too */
 #define REMOTING_CALL_GROUP 4u /* it creates a missing group */
 #define REMOTING_CALL_OPEN  8u /* it also runs without credentials, as `is_stranger` */
+#define REMOTING_CALL_LAST  16u /* it also runs if its client is gone */
 
 struct remoting_call {
     remoting_op_next run;

@@ -4,7 +4,11 @@
  * memory, and while its send buffer is full. A producer that is too fast is therefore slowed down
  * by TCP. Parked pulls do not count, so they never keep a heartbeat from being read.
  *
+ * A client that closes right behind its requests makes the write of an answer fail. The frames that
+ * have arrived are then still read, with the same pauses, for at most REMOTING_LAST_MS.
+ *
  * The struct outlives its connection until its last op has ended. */
+#include "base/bug.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/remoting/buffer/remoting_buffer.h"
@@ -47,6 +51,8 @@ static uint64_t deadline_ns(const struct remoting_peer *peer)
 {
     bool is_hurried = is_stranger(peer) && peer->op_count == 0;
 
+    if (peer->is_gone)
+        return peer->gone_ns + REMOTING_LAST_MS * NS_PER_MS;
     if (peer->output != NULL)
         return peer->wrote_ns + REMOTING_TRANSFER_MS * NS_PER_MS;
     if (peer->frame_ns != 0 && may_read(peer))
@@ -141,7 +147,7 @@ void remoting_peer_write(struct remoting_peer *peer, const struct remoting_out *
     size_t bound_bytes = remoting_frame_head_bytes(frame);
     uint8_t small[SMALL_HEAD_BYTES];
 
-    if (peer->is_closing)
+    if (peer->is_closing || peer->is_gone)
         return;
     struct writer head = writer_make(
         bound_bytes <= sizeof(small) ? small : mem_realloc(remoting->env->mem, NULL, bound_bytes),
@@ -167,7 +173,7 @@ bool remoting_peer_is_congested(const struct remoting_peer *peer)
 {
     const struct remoting *remoting = peer->remoting;
 
-    return peer->is_closing || peer->output_bytes > REMOTING_UNREAD_BYTES ||
+    return peer->is_closing || peer->is_gone || peer->output_bytes > REMOTING_UNREAD_BYTES ||
            (remoting->output_bytes > remoting->broker->config->request_bytes &&
                (peer->output_bytes > 0 || !conn_is_writable(peer->conn)));
 }
@@ -449,11 +455,29 @@ void remoting_peer_on_op_end(struct remoting_peer *peer)
     remoting_step_close(remoting);
 }
 
+/* The client stays in its groups until the close, so its commits come before a rebalance. */
+static void on_reset(UNUSED struct conn *conn, void *context)
+{
+    struct remoting_peer *peer = (struct remoting_peer *)context;
+
+    if (peer->is_ending) {
+        peer_close(peer, 0);
+        return;
+    }
+    peer->is_gone = true;
+    peer->gone_ns = env_turn_ns(peer->remoting->env);
+    while (peer->output != NULL)
+        output_free_first(peer);
+    calls_fail(peer);
+    remoting_op_hurry_all(peer);
+    wake_by(peer, 0);
+}
+
 static void on_close(UNUSED struct conn *conn, UNUSED enum status reason, void *context)
 {
     struct remoting_peer *peer = (struct remoting_peer *)context;
     struct remoting *remoting = peer->remoting;
-    bool is_by_client = !peer->is_closing && !peer->is_ending;
+    bool is_by_client = peer->is_gone || (!peer->is_closing && !peer->is_ending);
     struct remoting_op *op;
 
     peer->is_closing = true;
@@ -546,5 +570,7 @@ void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes 
     peer_set_address(peer, address);
     DL_APPEND(remoting->peers, peer);
     conn_set_handlers(conn, &handlers, peer);
+    if (!BUG(remoting->env, last_requests_dropped))
+        conn_read_past_reset(conn, on_reset);
     on_data(conn, received, peer);
 }

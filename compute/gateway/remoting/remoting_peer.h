@@ -63,6 +63,7 @@ struct remoting_peer {
     bool is_loopback, is_secure;
     bool is_billed;            /* the client is outside internal-networks */
     bool is_closing;           /* no more frames are read or written */
+    bool is_gone;              /* the client has closed it, and its last frames are being read */
     struct access_grant grant; /* of its last authenticated request; instance 0: a stranger */
     uint8_t language;          /* of its last request, like the next two */
     int32_t version;
@@ -95,6 +96,7 @@ struct remoting_peer {
     uint64_t active_ns; /* when a frame was last read */
     uint64_t frame_ns;  /* when the incomplete frame began */
     uint64_t wrote_ns;  /* when waiting output last made progress */
+    uint64_t gone_ns;   /* when `is_gone` was set */
     bool is_reading, is_paused;
     bool is_ending; /* it reads no more, and closes behind its answers */
     struct env_timer timer;

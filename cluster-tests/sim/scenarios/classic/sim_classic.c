@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/classic/sim_classic_close.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_consumer.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_late.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_limit.h"
@@ -18,6 +19,7 @@
 #define PRODUCERS    3u
 #define LIMIT_LINK   255u /* it starts first, but the history numbers the producers from 0 */
 #define LATE_LINK    254u
+#define CLOSE_LINK   253u
 #define FILL_MS_MAX  60000u
 #define LOOK_MS      100u
 #define SERVE_MS_MAX 10000u
@@ -290,6 +292,7 @@ const char *sim_classic_audit(struct sim_classic *classic)
     if (!is_audit_over(auditor))
         return "the queues could not be read to their ends after a power cut";
     sim_classic_ledger_judge(&classic->ledger);
+    sim_classic_close_run(classic->op, &classic->ledger, CLOSE_LINK);
     if (classic->op->growth != NULL)
         sim_classic_late_return(&classic->ledger, LATE_LINK);
     return NULL;

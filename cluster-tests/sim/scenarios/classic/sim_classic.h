@@ -11,7 +11,8 @@
  *     message do not multiply its retries.
  *   - No two clients hold the lock of one queue at the same time.
  *   - A member that stays connected and sends heartbeats is in every list of its group's members.
- *   - A confirmed commit lasts, and a reset wins over the commits of a running consumer. */
+ *   - A confirmed commit lasts, and a reset wins over the commits of a running consumer.
+ *   - A commit and a one-way send take effect although their client closes right behind them. */
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_client.h"
