@@ -6,6 +6,7 @@
 #include "base/list.h"
 #include "compute/broker/clients/classic_roster.h"
 
+#define NS_PER_MS          UINT64_C(1000000)
 #define BUCKET_COUNT       2048u
 #define NOTIFY_IDS_CHANGED 40
 
@@ -125,8 +126,8 @@ static bool has_other_filter(struct bytes before, struct bytes after)
     return false;
 }
 
-struct remoting_seat *remoting_client_seat(struct remoting_client *client, struct group_id group,
-    const struct remoting_heartbeat_consumer *consumer, bool *has_new_filter)
+struct remoting_seat *remoting_client_seat(struct remoting_client *client, uint64_t heartbeat,
+    struct group_id group, const struct remoting_heartbeat_consumer *consumer, bool *has_new_filter)
 {
     struct env *env = client->peer->remoting->env;
     struct remoting_seat *seat = remoting_client_find_seat(client->peer, group);
@@ -134,6 +135,8 @@ struct remoting_seat *remoting_client_seat(struct remoting_client *client, struc
     size_t size_bytes =
         versions_bytes + consumer->group.size_bytes + consumer->description.size_bytes;
 
+    if (seat != NULL && seat->heartbeat > heartbeat)
+        return seat;
     if (!resize(client, seat == NULL ? 0 : sizeof(*seat) + seat->memory_bytes,
             sizeof(*seat) + size_bytes))
         return NULL;
@@ -153,23 +156,26 @@ struct remoting_seat *remoting_client_seat(struct remoting_client *client, struc
     mem_free(env->mem, seat->memory);
     seat->memory = memory;
     seat->memory_bytes = size_bytes;
-    seat->heartbeat = client->heartbeat;
+    seat->heartbeat = heartbeat;
     seat->base.heard_ns = env_now_ns(env);
     return seat;
 }
 
 void remoting_client_leave_unnamed(struct remoting_client *client)
 {
+    uint64_t now_ns = env_now_ns(client->peer->remoting->env);
+
     for (struct remoting_seat *seat = client->seats, *next; seat != NULL; seat = next) {
         next = seat->next;
-        if (seat->heartbeat != client->heartbeat)
+        if (seat->heartbeat != client->heartbeat &&
+            now_ns - seat->base.heard_ns >= REMOTING_CLIENT_REORDER_MS * NS_PER_MS)
             destroy_seat(seat, true);
     }
 }
 
 void remoting_client_drop_consumer(struct remoting_client *client, struct bytes group_name)
 {
-    client->heartbeat = ++clients_of(client)->heartbeat_count;
+    client->first_heartbeat = clients_of(client)->heartbeat_count + 1;
     for (struct remoting_seat *seat = client->seats, *next; seat != NULL; seat = next) {
         next = seat->next;
         if (bytes_equal(seat->name, group_name))
@@ -274,6 +280,7 @@ static struct remoting_client *create_client(struct remoting_op *op, struct byte
     client->id = bytes_make(client->id_text, id.size_bytes);
     client->instance = instance;
     client->peer = op->peer;
+    client->first_heartbeat = clients->heartbeat_count + 1;
     clients->total.client_count++;
     own->client_count++;
     return op->peer->client = client;

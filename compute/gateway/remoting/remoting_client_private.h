@@ -8,6 +8,9 @@
 /* The memory limit for all clients of a node. With several instances, each may use half of it. */
 #define REMOTING_CLIENT_BYTES_MAX (128u << 20)
 
+/* A client with several threads can send an outdated heartbeat after a newer one. */
+#define REMOTING_CLIENT_REORDER_MS 3000u
+
 /* A seat is a connection's membership in one consumer group. */
 struct remoting_seat {
     struct classic_seat base;
@@ -26,7 +29,8 @@ struct remoting_client {
     struct remoting_peer *peer;
     struct instance_id instance;
     struct bytes id;
-    uint64_t heartbeat; /* a number of this node; a new one makes older heartbeats stale */
+    uint64_t heartbeat;       /* the number of its last one, counted for the whole node */
+    uint64_t first_heartbeat; /* those with a lower number may no longer join a group */
     struct remoting_seat *seats;
     uint64_t quiet_until_ms; /* no further refusal of a heartbeat is logged before then */
 
@@ -42,11 +46,13 @@ struct remoting_client {
  * and has refused the op then. Precondition: the op's connection is open. */
 struct remoting_client *remoting_client_hear(
     struct remoting_op *op, const struct remoting_heartbeat *heartbeat);
-/* Creates or updates a seat, but calls no shard. `*has_new_filter` becomes true if an expression
- * has changed. Returns NULL if the memory for clients is used up. */
-struct remoting_seat *remoting_client_seat(struct remoting_client *client, struct group_id group,
-    const struct remoting_heartbeat_consumer *consumer, bool *has_new_filter);
-/* Gives up the seats that the newest heartbeat has not named. */
+/* Creates or updates a seat, but calls no shard. A seat that a newer heartbeat has named is left
+ * as it is. `*has_new_filter` becomes true if an expression has changed. Returns NULL if the memory
+ * for clients is used up. */
+struct remoting_seat *remoting_client_seat(struct remoting_client *client, uint64_t heartbeat,
+    struct group_id group, const struct remoting_heartbeat_consumer *consumer,
+    bool *has_new_filter);
+/* Gives up the seats that no heartbeat has named within REMOTING_CLIENT_REORDER_MS. */
 void remoting_client_leave_unnamed(struct remoting_client *client);
 /* Forgets a group of the client, but calls no shard. Heartbeats in progress become stale. */
 void remoting_client_drop_consumer(struct remoting_client *client, struct bytes group_name);

@@ -100,14 +100,15 @@ static void on_joined(enum status status, void *context)
     step(heartbeat);
 }
 
-/* Returns NULL if the connection has closed, or has had a newer heartbeat. */
+/* Returns NULL if the connection has closed, or its client has left a group or changed its id.
+ * A later heartbeat does not count: it may have been built earlier, and lack this one's groups. */
 static struct remoting_client *client_of(const struct heartbeat *heartbeat)
 {
     const struct remoting_op *op = heartbeat->op;
     struct remoting_client *client =
         op->base.is_abandoned || op->peer == NULL ? NULL : op->peer->client;
 
-    return client != NULL && client->heartbeat == heartbeat->number ? client : NULL;
+    return client != NULL && heartbeat->number >= client->first_heartbeat ? client : NULL;
 }
 
 /* Returns the description for the group's list of members, where denied topics are marked. Clients
@@ -145,10 +146,10 @@ static void join_group(struct heartbeat *heartbeat, uint32_t index, struct group
     const struct remoting_heartbeat_consumer *consumer = &heartbeat->parsed.consumers[index];
     struct remoting_client *client = client_of(heartbeat);
     struct join *join = (struct join *)arena_alloc(&heartbeat->op->base.arena, sizeof(*join));
-    const struct remoting_seat *seat =
-        client == NULL || join == NULL
-            ? NULL
-            : remoting_client_seat(client, group, consumer, &heartbeat->has_new_filter);
+    const struct remoting_seat *seat = client == NULL || join == NULL
+                                           ? NULL
+                                           : remoting_client_seat(client, heartbeat->number, group,
+                                                 consumer, &heartbeat->has_new_filter);
     struct refusal refusal;
 
     if (seat == NULL) {

@@ -1,6 +1,7 @@
 /* Goal: a node lists the producers of a topic and the consumers of a group's queues, and forgets
  * those that have gone. Method: clients of both protocols at a node with shards in memory. */
 #include "compute/gateway/client_lists.h"
+#include "compute/gateway/remoting/remoting_client_private.h"
 #include "compute/gateway/remoting/tests/classic_fixture.h"
 
 #define ORDERS  101
@@ -121,6 +122,8 @@ Test(client_lists, a_consumer_that_has_left_its_group_has_no_queues)
 {
     heartbeat(CONSUMER("BROADCASTING"));
     pull("1");
+    expect(1, TOPIC_CLIENTS_CONSUMERS, GROUP_G, "c/1* ");
+    compute_fixture_run_ms(&classic.r, REMOTING_CLIENT_REORDER_MS);
     expect(1, TOPIC_CLIENTS_CONSUMERS, GROUP_G, "c/1* ");
     heartbeat("{\"clientID\":\"c\"}");
     expect(1, TOPIC_CLIENTS_CONSUMERS, GROUP_G, "");

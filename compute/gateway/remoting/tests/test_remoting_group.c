@@ -6,6 +6,7 @@
 #include "base/bug.h"
 #include "base/log.h"
 #include "base/text.h"
+#include "compute/gateway/remoting/remoting_client_private.h"
 #include "compute/tests/classic_client.h"
 #include "compute/tests/compute_fixture.h"
 #include "net/proto/ask.h"
@@ -435,13 +436,62 @@ Test(remoting_group, a_refused_group_keeps_no_other_from_joining, .init = begin,
         expected, sizeof(expected), "join 201 a, join %u a", (unsigned)created->id.value);
     expect_trace(expected);
 
-    /* A group that the next heartbeat does not name is left. */
+    /* A group that a later heartbeat does not name is left. */
+    compute_fixture_run_ms(&r, REMOTING_CLIENT_REORDER_MS);
     fake_meta.group_status = STATUS_DENIED;
     cr_assert_eq(call(&a, HEARTBEAT("a", PLAIN("other") "," PLAIN("new"))), 0);
     cr_assert(classic_has(&heard, "cannot be created"), "%s", heard.remark);
     (void)text_format(
         expected, sizeof(expected), "join %u a, close 201 a", (unsigned)created->id.value);
     expect_trace(expected);
+}
+
+/* Sends both requests while the group "new" is being created. Returns the sum of their codes. */
+static int overlap(struct classic_request first, struct classic_request second)
+{
+    int sum = 0;
+
+    fake_meta.is_watch_held = true;
+    send_request(&a, first);
+    send_request(&a, second);
+    compute_fixture_run_ms(&r, 50);
+    fake_meta.is_watch_held = false;
+    fake_meta_tell();
+    compute_fixture_run_ms(&r, 200);
+    for (int i = 0; i < 2; i++) {
+        cr_assert(read_frames(&a));
+        sum += heard.code;
+    }
+    return sum;
+}
+
+/* The C++ client sends heartbeats from two threads when it starts. */
+Test(remoting_group, overlapping_heartbeats_both_succeed, .init = begin, .fini = end)
+{
+    cr_assert_eq(overlap(HEARTBEAT("a", PLAIN("new")), HEARTBEAT("a", PLAIN("new"))), 0);
+    cr_assert_not_null(strstr(shards.trace, "join"));
+}
+
+/* One of those threads may have built its heartbeat before the consumer existed. */
+Test(remoting_group, an_outdated_heartbeat_neither_prevents_nor_ends_a_membership, .init = begin,
+    .fini = end)
+{
+    cr_assert_eq(overlap(HEARTBEAT("a", PLAIN("new")), HEARTBEAT("a", "")), 0);
+    cr_assert_not_null(strstr(shards.trace, "join"));
+    shards.trace[0] = 0;
+    cr_assert_eq(call(&a, HEARTBEAT("a", PLAIN("g"))), 0);
+    cr_assert_eq(call(&a, HEARTBEAT("a", "")), 0);
+    compute_fixture_run_ms(&r, 200);
+    expect_trace("join 201 a");
+}
+
+Test(remoting_group, a_heartbeat_does_not_overtake_an_unregistration, .init = begin, .fini = end)
+{
+    const struct classic_request unregister = { .code = 35,
+        .fields = { "clientID", "a", "consumerGroup", "new" } };
+
+    cr_assert_eq(overlap(HEARTBEAT("a", PLAIN("new")), unregister), 2);
+    expect_trace("");
 }
 
 Test(remoting_group, a_close_does_not_overtake_a_join, .init = begin, .fini = end)
