@@ -68,6 +68,18 @@ void member_version_text(uint32_t version, char out[MEMBER_VERSION_TEXT_BYTES])
         out, MEMBER_VERSION_TEXT_BYTES, "%u.%u.%u", release / 100, release / 10 % 10, release % 10);
 }
 
+size_t member_description_bytes(const struct member_description *description)
+{
+    size_t size_bytes = MEMBER_DESCRIPTION_HEAD_BYTES + description->subscriptions.size_bytes;
+
+    if (description->namespace_v2.size_bytes == 0)
+        return size_bytes;
+    /* Both blobs have their size before them, and the flag is between them. */
+    return size_bytes + 1 + strlen(MEMBER_NAMESPACE_TOPIC) + 1 +
+           (description->namespace_v2.size_bytes < 0x80 ? 1u : 2u) +
+           description->namespace_v2.size_bytes;
+}
+
 void member_description_encode(struct writer *out, const struct member_description *description)
 {
     writer_u8(out, description->language);
@@ -75,7 +87,17 @@ void member_description_encode(struct writer *out, const struct member_descripti
     writer_u8(out, description->is_broadcast);
     writer_u8(out, description->type);
     writer_u8(out, description->start);
+    if (description->namespace_v2.size_bytes > 0)
+        member_subscription_encode(
+            out, &(struct member_subscription){ .topic = BYTES_LITERAL(MEMBER_NAMESPACE_TOPIC),
+                     .expression = description->namespace_v2 });
     writer_bytes(out, description->subscriptions);
+}
+
+static bool is_namespace(const struct member_subscription *subscription)
+{
+    return bytes_equal_text(subscription->topic, MEMBER_NAMESPACE_TOPIC) &&
+           subscription->expression.size_bytes <= NAME_BYTES_MAX;
 }
 
 enum status member_description_decode(struct bytes in, struct member_description *out)
@@ -98,6 +120,10 @@ enum status member_description_decode(struct bytes in, struct member_description
         TRY(member_subscription_next(&reader, &subscription));
         if (member_compare(before, subscription.topic) >= 0)
             return STATUS_INVALID;
+        if (before.size_bytes == 0 && is_namespace(&subscription)) {
+            description.namespace_v2 = subscription.expression;
+            description.subscriptions = reader.rest;
+        }
     }
     *out = description;
     return STATUS_OK;
@@ -258,8 +284,7 @@ enum status member_query_decode(struct bytes in, struct member_query *out)
 
 size_t member_line_bytes(const struct member_line *line)
 {
-    return 8 + line->client.size_bytes + MEMBER_DESCRIPTION_HEAD_BYTES +
-           line->description.subscriptions.size_bytes +
+    return 8 + line->client.size_bytes + member_description_bytes(&line->description) +
            (size_t)line->seat_count * (21 + MEMBER_ADDRESS_BYTES_MAX);
 }
 
@@ -267,8 +292,7 @@ void member_line_encode(struct writer *out, const struct member_line *line)
 {
     writer_blob(out, line->client);
     if (line->has_description) {
-        writer_varint(
-            out, MEMBER_DESCRIPTION_HEAD_BYTES + line->description.subscriptions.size_bytes);
+        writer_varint(out, member_description_bytes(&line->description));
         member_description_encode(out, &line->description);
     } else {
         writer_blob(out, BYTES_NONE);
@@ -354,6 +378,16 @@ bool member_roster_differs(const struct member_roster *roster)
         if (first == NULL)
             first = description;
         if (!bytes_equal(first->subscriptions, description->subscriptions))
+            return true;
+    }
+    return false;
+}
+
+bool member_roster_mixes_namespaces(const struct member_roster *roster)
+{
+    for (uint32_t i = 1; i < roster->count; i++) {
+        if (!bytes_equal(roster->members[0].description.namespace_v2,
+                roster->members[i].description.namespace_v2))
             return true;
     }
     return false;

@@ -5,7 +5,8 @@
  * present: a compute node, and the client's address there. Numbers are little endian.
  *
  *   description        language u8, version u32, is_broadcast u8, type u8, start u8, subscriptions
- *   subscription       topic blob, is_sql u8, expression blob. They are sorted by topic
+ *   subscription       topic blob, is_sql u8, expression blob. They are sorted by topic. A
+ *                      namespace is the expression of a first one, for MEMBER_NAMESPACE_TOPIC
  *   news               group u64, version u64, flags u8, client blob
  *
  *   ASK_MEMBER_JOIN    group u64, node uuid, address blob, client blob, is_final u8, description
@@ -82,11 +83,18 @@ struct member_description {
     bool is_broadcast;
     uint8_t type, start;
     struct bytes subscriptions; /* encoded; read them with member_subscription_next() */
+    struct bytes namespace_v2;  /* as the client has set it, or empty; it separates nothing */
 };
+
+/* No topic has a control character. Versions that know no namespaces take this for a subscription,
+ * so the description needs no format. */
+#define MEMBER_NAMESPACE_TOPIC "\001namespace"
 
 #define MEMBER_DESCRIPTION_HEAD_BYTES   8u
 #define MEMBER_SUBSCRIPTION_EXTRA_BYTES 8u /* besides the two texts, at most */
 
+/* Returns the exact size. Precondition: the namespace has at most NAME_BYTES_MAX. */
+size_t member_description_bytes(const struct member_description *description);
 /* Further subscriptions may be encoded behind it. */
 void member_description_encode(struct writer *out, const struct member_description *description);
 /* Also checks the subscriptions. */
@@ -114,11 +122,12 @@ size_t member_change_bytes(const struct member_change *change); /* upper bound *
 void member_change_encode(struct writer *out, const struct member_change *change);
 MUST_USE enum status member_change_decode(struct bytes in, struct member_change *out);
 
-#define MEMBER_NEWS_CHANGED   1u /* the members should divide the queues again */
-#define MEMBER_NEWS_DIFFER    2u /* their subscriptions have begun to differ */
-#define MEMBER_NEWS_DUPLICATE 4u /* `client` has begun to be used by several consumers */
-#define MEMBER_NEWS_PROBE     8u /* it may be, so its seats should prompt it to become active */
-#define MEMBER_NEWS_BYTES_MAX (20u + MEMBER_CLIENT_BYTES_MAX)
+#define MEMBER_NEWS_CHANGED    1u  /* the members should divide the queues again */
+#define MEMBER_NEWS_DIFFER     2u  /* their subscriptions have begun to differ */
+#define MEMBER_NEWS_DUPLICATE  4u  /* `client` has begun to be used by several consumers */
+#define MEMBER_NEWS_PROBE      8u  /* it may be, so its seats should prompt it to become active */
+#define MEMBER_NEWS_NAMESPACES 16u /* their namespaces have begun to differ */
+#define MEMBER_NEWS_BYTES_MAX  (20u + MEMBER_CLIENT_BYTES_MAX)
 
 struct member_news {
     struct group_id group;
@@ -206,6 +215,8 @@ const struct member_line *member_roster_find(
     const struct member_roster *roster, struct bytes client);
 /* Returns true if members that share the queues have different subscriptions. */
 bool member_roster_differs(const struct member_roster *roster);
+/* Returns true if the members have different namespaces. Having none counts as one. */
+bool member_roster_mixes_namespaces(const struct member_roster *roster);
 
 /* ---- locks ----------------------------------------------------------------------------------- */
 

@@ -90,6 +90,16 @@ def test_differing_subscriptions(case):
         expect([message for message in sent if message["tag"] == tag and message["sent"]["queue"] in share], consumer)
 
 
+def test_differing_namespaces(case):
+    """Two stages that differ only in namespaceV2 share a group's messages unnoticed."""
+    case.create_topic()
+    wait_for_shares(*(case.consumer(instance=stage, settings={"NamespaceV2": stage}) for stage in ("live", "test")))
+    wait_for_warning(case, "different namespaces", "group.namespaces_differ")
+    group = case.cluster.query("group", "show", case.name)
+    assert sorted(member["namespace"] for member in group["members"]) == ["live", "test"]
+    assert group["namespacesDiffer"] and not group["subscriptionsDiffer"]
+
+
 def test_equal_client_ids(case):
     """Equal client ids in containers leave queues without a consumer."""
     case.create_topic()

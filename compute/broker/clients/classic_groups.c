@@ -149,6 +149,9 @@ static void warn(struct classic_groups *groups, const struct member_news *news)
     if (group != NULL && (news->flags & MEMBER_NEWS_DIFFER) != 0)
         LOG_EVENT(env, LOG_WARN, "group.subscriptions_differ", "instance=%llu group=%s",
             (unsigned long long)group->instance.value, group->name);
+    if (group != NULL && (news->flags & MEMBER_NEWS_NAMESPACES) != 0)
+        LOG_EVENT(env, LOG_WARN, "group.namespaces_differ", "instance=%llu group=%s",
+            (unsigned long long)group->instance.value, group->name);
     if (group != NULL && (news->flags & MEMBER_NEWS_DUPLICATE) != 0)
         LOG_EVENT(env, LOG_WARN, "group.duplicate_client", "instance=%llu group=%s client=\"%.*s\"",
             (unsigned long long)group->instance.value, group->name, (int)news->client.size_bytes,

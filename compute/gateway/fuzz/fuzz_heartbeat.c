@@ -34,7 +34,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         return 0;
     mem_init(&mem, 0);
     arena_init(&arena, &mem, 1u << 20);
-    enum status status = remoting_heartbeat_decode(json, 0, 479, &arena, &heartbeat, &why);
+    const struct member_description sender = { .version = 479,
+        .namespace_v2 = bytes_make(data, size_bytes % 2 == 0 ? 0 : size_bytes) };
+    enum status status = remoting_heartbeat_decode(json, sender, &arena, &heartbeat, &why);
     json_release(json);
     ASSERT((status == STATUS_INVALID) == (why != NULL));
     for (uint32_t i = 0; status == STATUS_OK && i < heartbeat.consumer_count; i++)

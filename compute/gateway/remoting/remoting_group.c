@@ -131,7 +131,8 @@ static struct bytes describe_member(struct request *request, const struct remoti
     if (memory == NULL)
         return seat->encoded;
     struct writer out = writer_make(memory, size_bytes);
-    writer_copy(&out, seat->encoded.base, MEMBER_DESCRIPTION_HEAD_BYTES);
+    writer_copy(&out, seat->encoded.base,
+        seat->encoded.size_bytes - seat->description.subscriptions.size_bytes);
     in.rest = seat->description.subscriptions;
     while (member_subscription_next(&in, &one) == STATUS_OK) {
         if (!request_is_allowed(request, ACCESS_SUB, ACCESS_TOPIC, one.topic))
@@ -239,6 +240,7 @@ static void step(struct heartbeat *heartbeat)
 /* A refused subscription is noted, but the consumer joins for the sake of its other topics. */
 static bool may_join(struct request *lookup, const struct remoting_heartbeat_consumer *consumer)
 {
+    struct member_description description;
     struct member_subscription subscription;
     struct refusal refusal;
 
@@ -255,7 +257,9 @@ static bool may_join(struct request *lookup, const struct remoting_heartbeat_con
         request_refuse_with(lookup, CODE_BAD_REQUEST,
             "a subscription of group \"%.*s\" is not served: %s", REMOTING_TEXT(consumer->group),
             consumer->refusal);
-    struct reader in = { bytes_after(consumer->description, MEMBER_DESCRIPTION_HEAD_BYTES) };
+    enum status status = member_description_decode(consumer->description, &description);
+    ASSERT(status == STATUS_OK); /* this node has encoded it */
+    struct reader in = { description.subscriptions };
     while (member_subscription_next(&in, &subscription) == STATUS_OK) {
         if (!request_may(lookup, ACCESS_SUB, ACCESS_TOPIC, subscription.topic))
             break;
@@ -313,8 +317,10 @@ static bool parse_heartbeat(struct remoting_op *op, struct remoting_heartbeat *o
 
     if (json == NULL)
         return false;
-    enum status status = remoting_heartbeat_decode(
-        json, op->frame.language, (uint32_t)op->frame.version, &op->base.arena, out, &why);
+    const struct member_description sender = { .language = op->frame.language,
+        .version = (uint32_t)op->frame.version,
+        .namespace_v2 = remoting_op_field(op, "ns") };
+    enum status status = remoting_heartbeat_decode(json, sender, &op->base.arena, out, &why);
     json_release(json);
     if (status == STATUS_INVALID)
         return remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%s", why);

@@ -121,10 +121,11 @@ static size_t read_subscriptions(
 }
 
 /* Refuses the longest expressions until the description fits. Returns a bound of its size. */
-static size_t fit_subscriptions(struct subscription *list, size_t count, const char **refusal)
+static size_t fit_subscriptions(
+    struct subscription *list, size_t count, size_t head_bytes, const char **refusal)
 {
     const struct bytes mark = REMOTING_HEARTBEAT_REFUSED("too long");
-    size_t size_bytes = MEMBER_DESCRIPTION_HEAD_BYTES;
+    size_t size_bytes = head_bytes;
 
     for (size_t i = 0; i < count; i++)
         size_bytes += MEMBER_SUBSCRIPTION_EXTRA_BYTES + list[i].base.topic.size_bytes +
@@ -158,7 +159,8 @@ static enum status read_consumer(const struct json_value *json,
     if (list == NULL || versions == NULL)
         return STATUS_OVERLOAD;
     count = read_subscriptions(set, list, &out->refusal);
-    size_t size_bytes = fit_subscriptions(list, count, &out->refusal);
+    size_t size_bytes =
+        fit_subscriptions(list, count, member_description_bytes(&description), &out->refusal);
     if (size_bytes > MEMBER_DESCRIPTION_BYTES_MAX) {
         out->fault = out->refusal;
         return STATUS_OK;
@@ -209,8 +211,9 @@ static enum status read_producers(
     return STATUS_OK;
 }
 
-enum status remoting_heartbeat_decode(const struct json_value *json, uint8_t language,
-    uint32_t version, struct arena *arena, struct remoting_heartbeat *out, const char **why)
+enum status remoting_heartbeat_decode(const struct json_value *json,
+    struct member_description sender, struct arena *arena, struct remoting_heartbeat *out,
+    const char **why)
 {
     const struct json_value *producers = remoting_json_get(json, "producerDataSet");
     const struct json_value *set = remoting_json_get(json, "consumerDataSet");
@@ -224,6 +227,9 @@ enum status remoting_heartbeat_decode(const struct json_value *json, uint8_t lan
         return STATUS_INVALID;
     TRY(copy_text(arena, text_of(json, "clientID"), &heartbeat.client));
     TRY(read_producers(producers, arena, &heartbeat));
+    /* A namespace only causes a warning, so a strange one must not keep its client out. */
+    if (sender.namespace_v2.size_bytes > 0 && !is_name(sender.namespace_v2))
+        sender.namespace_v2 = BYTES_LITERAL("<invalid>");
     heartbeat.consumer_count = (uint32_t)json_count(set);
     struct remoting_heartbeat_consumer *consumers =
         (struct remoting_heartbeat_consumer *)arena_alloc(
@@ -232,9 +238,7 @@ enum status remoting_heartbeat_decode(const struct json_value *json, uint8_t lan
         return STATUS_OVERLOAD;
     for (uint32_t i = 0; i < heartbeat.consumer_count; i++) {
         TRY(copy_text(arena, text_of(json_at(set, i), "groupName"), &consumers[i].group));
-        TRY(read_consumer(json_at(set, i),
-            (struct member_description){ .language = language, .version = version }, arena,
-            &consumers[i]));
+        TRY(read_consumer(json_at(set, i), sender, arena, &consumers[i]));
     }
     heartbeat.consumers = consumers;
     *out = heartbeat;

@@ -43,7 +43,8 @@ const char *remoting_heartbeat_client_fault(struct bytes client);
  * says what is wrong. */
 const char *remoting_heartbeat_filter(
     const struct json_value *json, struct member_subscription *out);
-/* `out` points into `arena` only. `language` and `version` are those of the frame. Returns INVALID
- * with a sentence in `why`, or OVERLOAD if the arena is full. */
-MUST_USE enum status remoting_heartbeat_decode(const struct json_value *json, uint8_t language,
-    uint32_t version, struct arena *arena, struct remoting_heartbeat *out, const char **why);
+/* `out` points into `arena` only. `sender` has the frame's language, version and namespace. Returns
+ * INVALID with a sentence in `why`, or OVERLOAD if the arena is full. */
+MUST_USE enum status remoting_heartbeat_decode(const struct json_value *json,
+    struct member_description sender, struct arena *arena, struct remoting_heartbeat *out,
+    const char **why);

@@ -18,8 +18,8 @@ Test(member, a_description_has_these_bytes)
     struct member_subscription found;
     uint32_t index;
 
-    member_description_encode(&out,
-        &(struct member_description){ 9, 317, true, MEMBER_PUSHED, MEMBER_START_FIRST, { 0 } });
+    member_description_encode(&out, &(struct member_description){ 9, 317, true, MEMBER_PUSHED,
+                                        MEMBER_START_FIRST, { 0 }, { 0 } });
     member_subscription_encode(
         &out, &(struct member_subscription){ BYTES_LITERAL("a"), false, BYTES_LITERAL("*") });
     member_subscription_encode(
@@ -151,4 +151,33 @@ Test(member, the_records_have_these_bytes)
         cr_assert(bytes_equal(back.claim.description, claim->description));
     }
     cr_assert(bytes_equal(writer_slice(&out), bytes_make(expected, sizeof(expected))));
+}
+
+/* Versions without namespaces must read these bytes as one more subscription, in sorted order. */
+Test(member, a_namespace_has_the_bytes_of_a_first_subscription)
+{
+    static const uint8_t head[] = { 0, 0, 0, 0, 0, 0, 0, 0, 10, 1, 'n', 'a', 'm', 'e', 's', 'p',
+        'a', 'c', 'e', 0, 1, 'x', 1, 'a', 0, 1, '*' };
+    uint8_t name[NAME_BYTES_MAX], buffer[512];
+    struct member_line lines[2] = { { .client = BYTES_LITERAL("c"), .has_description = true } };
+    struct member_description *description = &lines[0].description;
+
+    cr_assert_eq(member_description_decode(bytes_make(head, sizeof(head)), description), STATUS_OK);
+    cr_assert(bytes_equal_text(description->namespace_v2, "x"));
+    cr_assert_eq(description->subscriptions.size_bytes, 5);
+    memset(name, 'n', sizeof(name));
+    for (size_t size_bytes = 0; size_bytes <= sizeof(name); size_bytes++) {
+        struct writer out = writer_make(buffer, sizeof(buffer));
+
+        description->namespace_v2 = bytes_make(name, size_bytes);
+        member_line_encode(&out, &lines[0]);
+        cr_assert_leq(out.used_bytes, member_line_bytes(&lines[0]));
+        cr_assert_eq(
+            member_line_next(&(struct reader){ writer_slice(&out) }, &lines[1]), STATUS_OK);
+        cr_assert(bytes_equal(lines[1].description.subscriptions, description->subscriptions));
+        cr_assert_not(member_roster_mixes_namespaces(&(struct member_roster){ lines, 2 }));
+    }
+    description->namespace_v2 = BYTES_NONE;
+    cr_assert(member_roster_mixes_namespaces(&(struct member_roster){ lines, 2 }));
+    cr_assert_not(member_roster_differs(&(struct member_roster){ lines, 2 }));
 }

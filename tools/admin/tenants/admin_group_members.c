@@ -115,6 +115,10 @@ static struct json_value *classic_json(const struct member_line *member)
         json_append(list,
             subscription_json(subscription.topic, subscription.is_sql, subscription.expression));
     json_put(object, "subscriptions", list);
+    if (description->namespace_v2.size_bytes > 0)
+        json_put_bytes(object, "namespace", description->namespace_v2);
+    else
+        json_put_text(object, "namespace", NULL);
     json_put_bool(object, "broadcasting", description->is_broadcast);
     json_put_bool(object, "duplicate", member->is_duplicate);
     for (uint32_t i = 0; i < member->seat_count; i++)
@@ -148,6 +152,7 @@ int admin_group_members_classic(struct admin_group_query *query, struct json_val
     for (uint32_t i = 0; i < roster.count; i++)
         json_append(json_get(object, "members"), classic_json(&roster.members[i]));
     json_put_bool(object, "subscriptionsDiffer", member_roster_differs(&roster));
+    json_put_bool(object, "namespacesDiffer", member_roster_mixes_namespaces(&roster));
     admin_ask_free(meta, &asked);
     return code;
 }

@@ -352,10 +352,11 @@ Test(remoting_group, renewals_report_changes_and_end_without_heartbeats, .init =
     cr_assert_eq(call(&a, HEARTBEAT("a", PLAIN("g"))), 0);
     cr_assert_eq(notifications(&a), 1);
     shards.is_member['z'] = true;
-    shards.renew_flags = MEMBER_NEWS_DIFFER | MEMBER_NEWS_DUPLICATE;
+    shards.renew_flags = MEMBER_NEWS_DIFFER | MEMBER_NEWS_DUPLICATE | MEMBER_NEWS_NAMESPACES;
     const char *warnings = warnings_of(MEMBER_RENEW_MS);
     cr_assert_eq(notifications(&a), 1);
     cr_assert_not_null(strstr(warnings, "group.subscriptions_differ"), "%s", warnings);
+    cr_assert_not_null(strstr(warnings, "group.namespaces_differ"), "%s", warnings);
     cr_assert_not_null(strstr(warnings, "group=g client=\"a\""), "%s", warnings);
     shards.renew_flags = 0;
     for (int i = 0; i < 5; i++) {

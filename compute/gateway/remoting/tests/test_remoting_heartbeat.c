@@ -8,6 +8,7 @@
 static struct mem mem;
 static struct arena arena;
 static struct remoting_heartbeat heartbeat;
+static struct bytes namespace_v2;
 
 static void set_up(void)
 {
@@ -34,7 +35,10 @@ static enum status decode(const char *text)
     for (char *at = (char *)(uintptr_t)body.base; (at = strchr(at, '\'')) != NULL;)
         *at = '"';
     cr_assert_eq(json_parse(body, &json, error), STATUS_OK, "%s", error);
-    enum status status = remoting_heartbeat_decode(json, 9, 317, &arena, &heartbeat, &why);
+    const struct member_description sender = {
+        .language = 9, .version = 317, .namespace_v2 = namespace_v2
+    };
+    enum status status = remoting_heartbeat_decode(json, sender, &arena, &heartbeat, &why);
     json_release(json);
     return status;
 }
@@ -164,4 +168,25 @@ Test(remoting_heartbeat, names_may_have_any_letter_case)
     cr_assert_eq(decode("{'CLIENTID':'other','clientID':'exact'}"), STATUS_OK);
     cr_assert(bytes_equal_text(heartbeat.client, "exact"));
     cr_assert_eq(decode("{'clientI':'c','clientIDs':'c'}"), STATUS_INVALID);
+}
+
+Test(remoting_heartbeat, a_namespace_is_described_and_is_no_subscription)
+{
+    const char *const given[] = { "live", "a\nb" }, *const described[] = { "live", "<invalid>" };
+    struct member_description description;
+    uint32_t index;
+
+    for (size_t i = 0; i < ARRAY_COUNT(given); i++) {
+        namespace_v2 = bytes_from_text(given[i]);
+        cr_assert_eq(
+            decode("{'clientID':'c','consumerDataSet':[{'groupName':'g',"
+                   "'subscriptionDataSet':[{'topic':'t'},{'topic':'\\u0001namespace'}]}]}"),
+            STATUS_OK);
+        cr_assert_eq(
+            member_description_decode(heartbeat.consumers[0].description, &description), STATUS_OK);
+        cr_assert(bytes_equal_text(description.namespace_v2, described[i]));
+        cr_assert(member_subscription_find(description.subscriptions, BYTES_LITERAL("t"),
+            &(struct member_subscription){ 0 }, &index));
+        cr_assert(index == 0 && heartbeat.consumers[0].version_count == 1);
+    }
 }

@@ -276,6 +276,21 @@ static bool note_differing(struct members members)
     return differs && !was_told;
 }
 
+/* The same for namespaces. A broadcasting member counts too: it gets the others' messages. */
+static bool note_namespaces(struct members members)
+{
+    bool differs = false, was_told = false;
+
+    for (uint32_t i = 0; i < members.count; i++) {
+        was_told |= members.at[i]->is_namespace_told;
+        differs = differs || !bytes_equal(members.at[0]->description.namespace_v2,
+                                 members.at[i]->description.namespace_v2);
+    }
+    for (uint32_t i = 0; i < members.count; i++)
+        members.at[i]->is_namespace_told = differs;
+    return differs && !was_told;
+}
+
 /* Returns an id that has begun to be used by several consumers, or an empty slice. */
 static struct bytes note_duplicate(const struct shard_core *core, struct members members)
 {
@@ -409,6 +424,8 @@ static enum status renew_group(
     }
     if (note_differing(members))
         out->flags |= MEMBER_NEWS_DIFFER;
+    if (note_namespaces(members))
+        out->flags |= MEMBER_NEWS_NAMESPACES;
     if (out->flags == 0 && out->version == renewal.version)
         out->version = 0;
     return STATUS_OK;

@@ -33,6 +33,7 @@ struct member_claim {
     bool is_own;            /* this owner has made it, so it knows all renewals */
     bool is_closing;        /* the client has closed a seat, and no other was named since */
     bool is_differ_told;    /* a gateway was told that the group's subscriptions differ */
+    bool is_namespace_told; /* a gateway was told that the group's namespaces differ */
     bool is_duplicate_told; /* a gateway was told that several consumers use this id */
     uint64_t renewed_ms;    /* of a lock, on the set's clock */
     uint64_t asked_ms;      /* of a lock: the cluster time of the newest request for it */
