@@ -4,6 +4,7 @@ import time
 
 import pytest
 from classic import wire
+from classic.case import expect
 from harness.wait import wait_until
 
 QUEUE = {"topic": "jobs", "queueId": 0}
@@ -26,3 +27,14 @@ def test_last_commit(cluster):
             return successor.call(wire.QUERY_OFFSET, **GROUP)["extFields"].get("offset")
 
         wait_until(lambda: position() == "3", lambda: f"the group's offset is {position()}")
+
+
+@pytest.mark.clients("go")
+def test_go_restarts(case):
+    """Go commits each queue and closes at once. With many queues, most of those commits have not left its host by then."""
+    case.cluster.run("topic", "create", case.name, "--queues", 32)
+    producer = case.producer()
+    for _ in range(4):
+        consumer = case.consumer()
+        expect(producer.send(case.drafts(128)), consumer)
+        consumer.stop()

@@ -509,6 +509,11 @@ static void op_start(struct remoting_op *op, struct remoting_peer *peer)
     struct request *base = &op->base;
 
     op->call = call_of(op->frame.code);
+    /* If a client closes with an unread answer, its kernel drops the requests that it has not sent
+     * yet. Only the client library sends heartbeats, so a tool still gets its answer. */
+    if ((op->call->flags & REMOTING_CALL_QUIET) != 0 &&
+        op->frame.language == REMOTING_LANGUAGE_GO && peer->client != NULL)
+        op->frame.flags |= REMOTING_FLAG_ONEWAY;
     op->remoting = remoting;
     op->peer = op->origin = peer;
     op->busy_bytes = op->call->timeout_ms <= BUSY_TIMEOUT_MS ? OP_BYTES + op->frame_bytes : 0;

@@ -26,11 +26,12 @@ struct remoting_op;
 typedef void (*remoting_op_next)(struct remoting_op *op);
 
 /* Flags of a call. */
-#define REMOTING_CALL_SEND  1u /* its refusals use the codes of a send */
-#define REMOTING_CALL_BASIC 2u /* it works below format 14 too */
-#define REMOTING_CALL_GROUP 4u /* it creates a missing group */
-#define REMOTING_CALL_OPEN  8u /* it also runs without credentials, as `is_stranger` */
+#define REMOTING_CALL_SEND  1u  /* its refusals use the codes of a send */
+#define REMOTING_CALL_BASIC 2u  /* it works below format 14 too */
+#define REMOTING_CALL_GROUP 4u  /* it creates a missing group */
+#define REMOTING_CALL_OPEN  8u  /* it also runs without credentials, as `is_stranger` */
 #define REMOTING_CALL_LAST  16u /* it also runs if its client is gone */
+#define REMOTING_CALL_QUIET 32u /* Go sends it one-way, but does not mark it so */
 
 struct remoting_call {
     remoting_op_next run;

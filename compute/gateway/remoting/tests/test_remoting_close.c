@@ -210,3 +210,25 @@ Test(remoting_close, the_time_for_the_last_requests_is_limited)
     cr_expect_eq(fake_reads.set_count, 0);
     fake_meta.is_silent = false;
 }
+
+/* Go sends these one-way without the flag. An unread answer would make its close drop the requests
+ * that its kernel has not sent yet. A tool sends no heartbeats, and may wait for the answer. */
+Test(remoting_close, the_commits_and_decisions_of_a_go_client_get_no_answer)
+{
+    struct classic_request request = commit("1");
+    const struct classic_request decision = { .code = 37, .access_key = "AK", .is_go = true };
+
+    request.access_key = "AK";
+    request.is_go = true;
+    cr_assert_eq(classic_call(request), 0);
+    cr_assert_eq(classic_call((struct classic_request){
+                     .code = 34, .access_key = "AK", .body = "{\"clientID\":\"a\"}" }),
+        0);
+    classic_write(&classic.first, request);
+    classic_write(&classic.first, decision);
+    compute_fixture_run_ms(&classic.r, 500);
+    cr_expect_eq(fake_reads.set_count, 2);
+    cr_expect_not(classic_has_frame(&classic.first));
+    request.is_go = false;
+    cr_expect_eq(classic_call(request), 0);
+}
