@@ -18,8 +18,8 @@ def build(language: str, command: str) -> None:
 
 @functools.cache
 def build_classic(client: str) -> None:
-    """`client` is a version of the classic Java client, `go`, or `grpc` for the gRPC client of Go behind the same commands."""
-    build("java" if client[0].isdigit() else "go", f"classic_client {client}")
+    """`client` is a version of the classic Java client, `go`, `cpp`, or `grpc` for the gRPC client of Go behind the same commands."""
+    build("java" if client[0].isdigit() else "python" if client == "cpp" else "go", f"classic_client {client}")
 
 
 @functools.cache

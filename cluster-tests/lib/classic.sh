@@ -37,13 +37,16 @@ resolve_apache_servers() {
     mvn -q -B -P '!proxy' -Dapache.version="$version" dependency:build-classpath -Dmdep.outputFile="$PWD/classpath.txt"
 }
 
-# classic_client NAME: builds the agent of `go`, of `grpc` or of a version of the Java client, and writes the words that start it to
+# classic_client NAME: builds the agent of `go`, `cpp`, `grpc` or a version of the Java client, and writes the words that start it to
 # $cache/classic-NAME.command. cluster-tests/lib/classic/agent.py reads that file.
 classic_client() {
     local words
     if [ "$1" = go ]; then
         make_client classic-go make_classic_go "$clients"/classic-go/{main.go,go.mod} || return
         words=("$cache/classic-go/agent")
+    elif [ "$1" = cpp ]; then
+        make_client classic-cpp make_classic_cpp "$clients"/classic-cpp/{agent.py,requirements.txt} || return
+        words=("$cache/classic-cpp/venv/bin/python" -B "$cache/classic-cpp/agent.py")
     elif [ "$1" = grpc ]; then
         go_client "$clients/go/counterpart" counterpart || return
         words=("$cache/go/counterpart")
@@ -55,6 +58,7 @@ classic_client() {
     printf '%s\n' "${words[@]}" >"$cache/classic-$1.command.$$" && mv "$cache/classic-$1.command"{.$$,}
 }
 make_classic_go() { (cd "$(dirname "$2")" && go build -o "$1/agent" .); }
+make_classic_cpp() { download classic-cpp "$3" python_venv && ln -sfn "$have/venv" "$1/venv" && cp "$2" "$1/"; }
 make_classic_java() { classic_jars client 5.5.1 && javac -J-XX:TieredStopAtLevel=1 -proc:none -encoding UTF-8 -d "$1/classes" -cp "$jars" "$2"; }
 
 # shop_client VERSION: builds the applications of the mirror's tests for that version of the Java client, as the agent VERSION-shop.
