@@ -56,13 +56,15 @@ class Test(contextlib.ExitStack):
         home = self.folder / f"{run}-{server.name}"
         (home / "conf").mkdir(parents=True)
         (home / "conf/logback_tools.xml").write_text('<configuration><root level="OFF"/></configuration>')  # mqadmin 4 needs it.
-        *java, program = (BUILT / f"differential-{run}.command").read_text().splitlines()
+        *runtime, program = (BUILT / f"differential-{run}.command").read_text().splitlines()
+        suffix = f"-r{uuid.uuid4().hex[:7]}"
         properties = (*JAVA_PROPERTIES, f"rocketmq.namesrv.addr={server.name_server}", f"probe.grpc={server.grpc}",
-                      f"probe.suffix=-r{uuid.uuid4().hex[:7]}", f"user.home={home}", f"rocketmq.home.dir={home}", "user.language=en",
+                      f"probe.suffix={suffix}", f"user.home={home}", f"rocketmq.home.dir={home}", "user.language=en",
                       "file.encoding=UTF-8", "rocketmq.client.rebalance.waitInterval=1000")
+        words = [program, server.name_server, suffix] if program.endswith(".py") else [*(f"-D{text}" for text in properties), program]
         with open(home / "stdout", "w") as output, open(home / "stderr", "w") as log:
-            process = subprocess.Popen([*java, *(f"-D{text}" for text in properties), program], stdin=subprocess.DEVNULL,
-                                       stdout=output, stderr=log, cwd=home)
+            process = subprocess.Popen([*runtime, *words], stdin=subprocess.DEVNULL, stdout=output, stderr=log, cwd=home,
+                                       env={**os.environ, "HOME": str(home)})
         self.callback(process.kill)
         status = process.wait(PROGRAM_SECONDS)
         observations = parse((home / "stdout").read_text())
