@@ -20,7 +20,7 @@ from lab import Failure
 from loads import CLASSIC, NICENESS, Recorder, Servers
 from verdicts import Send
 
-TRIES = {"classic-java": 3, "classic-go": 4}  # of a synchronous send, by default
+TRIES = {"classic-java": 3, "classic-go": 4, "classic-cpp": 5}  # of a synchronous send, by default
 PATIENCE_S = 90  # for the last deliveries: a consumer may need two refreshes of its routes, and then a rebalance
 # The agent changes these two settings for tests without faults.
 JAVA_DEFAULTS = ("com.rocketmq.remoting.client.closeSocketIfTimeout=true", "com.rocketmq.remoting.client.connect.timeout=3000")
@@ -37,8 +37,10 @@ class Classic:
 
     def __init__(self, name: str, servers: Servers, record: Recorder) -> None:
         self.name, self.servers, self.record = name, servers, record
-        self.topics = {kind: f"{name}-{kind}" for kind in play.TYPES}
-        self.sent: dict[str, list[Message]] = {kind: [] for kind in play.TYPES}
+        # The agent of the C++ library has no transactions. That library also drops a failed message if it cannot send it back.
+        self.is_cpp = CLASSIC[name] == "cpp"
+        self.topics = {kind: f"{name}-{kind}" for kind in play.TYPES if not (self.is_cpp and kind == "transaction")}
+        self.sent: dict[str, list[Message]] = {kind: [] for kind in self.topics}
         self.values, self.is_over = itertools.count(1), threading.Event()
         self.records: dict[str, Record] = {}
         for kind, topic in self.topics.items():
@@ -46,18 +48,19 @@ class Classic:
         self.agent = Agent(CLASSIC[name], servers.folder / "clients" / name, JAVA_DEFAULTS)
         os.setpriority(os.PRIO_PROCESS, self.agent.process.pid, os.nice(0) + NICENESS)
         self.start("producer", "producer", group=f"{name}-producer")
-        self.start("transactional", "transactional", group=f"{name}-transactional")
-        for kind in play.TYPES:
+        if "transaction" in self.topics:
+            self.start("transactional", "transactional", group=f"{name}-transactional")
+        for kind in self.topics:
             self.start_consumer(kind)
         # A second member competes for the locks. Go keeps the lock of a queue that it gives up, which would stop that queue for 80 s.
         if self.agent.is_java:
             self.start_consumer("fifo", instance="rival")
-        streams = [(kind, None) for kind in play.TYPES if kind != "fifo"] + [("fifo", k) for k in range(len(play.MESSAGE_GROUPS))]
+        streams = [(kind, None) for kind in self.topics if kind != "fifo"] + [("fifo", k) for k in range(len(play.MESSAGE_GROUPS))]
         pool = ThreadPoolExecutor(len(streams))
         self.flows = [pool.submit(self.stream, *arguments) for arguments in streams]
 
     def start(self, name: str, kind: str, instance: str = "", **fields: object) -> None:
-        """The Java clients of one instance share their connections, as in an application. Go needs an instance for each client."""
+        """The Java clients of one instance share their connections, as in an application. The others get one for each client."""
         access_key, secret_key = self.servers.keys
         instance = instance or ("shared" if self.agent.is_java else name)
         deadline = time.monotonic() + play.PATIENCE_S
@@ -87,7 +90,7 @@ class Classic:
     def send(self, kind: str, number: int, selector: int | None) -> None:
         value = next(self.values)
         message = Message(value, f"{value}.".encode() + b"abcdefghij"[value % 10:][:1] * (value * 37 % 700), selector, t0=now_us())
-        properties = {"failures": "1", "retryLevel": "1"} if number % 8 == 2 else {}
+        properties = {"failures": "1", "retryLevel": "1"} if number % 8 == 2 and not self.is_cpp else {}
         if kind == "delay":
             due_ms = message.t0 // 1000 + number * 1373 % 5000 - 1000
             message.due, properties["TIMER_DELIVER_MS"] = due_ms * 1000, str(due_ms)
@@ -101,12 +104,12 @@ class Classic:
         except TimeoutError:
             outcome = {"error": "the client has not returned from the send"}
         message.t1, message.is_confirmed = now_us(), "error" not in outcome
-        if message.is_confirmed and kind in ("normal", "fifo"):
+        if message.is_confirmed and kind in ("normal", "fifo") and not self.is_cpp:  # It does not tell the queue.
             message.place = (outcome["queue"], outcome["offset"])
         self.sent[kind].append(message)
         self.record(Send(self.name, kind if selector is None else play.MESSAGE_GROUPS[selector], message.t0 / 1e6, message.t1 / 1e6,
                          "" if message.is_confirmed else outcome["error"][:300] or "error"))
-        is_retried = not (self.agent.is_java and kind == "fifo")  # Java sends an ordered message only once
+        is_retried = not (kind == "fifo" and (self.agent.is_java or self.is_cpp))  # These send an ordered message only once
         if is_retried and self.servers.may_be_repeated(Answer(message.is_confirmed, [], message.t0, message.t1)):
             message.tries = TRIES[self.name]
 
@@ -128,7 +131,7 @@ class Classic:
     def silent_queues(self, since: float) -> list[str]:
         """Returns the queues that have delivered no message that was sent after `since`."""
         silent = []
-        for record in map(self.take_record, play.TYPES):
+        for record in map(self.take_record, self.topics):
             recent = {message.value for message in record.sent if message.t0 > since * 1e6}
             heard = {call.place[0] for call in record.deliveries if call.value in recent and not call.is_retry}
             silent += [f"{record.topic}/{queue}" for queue in range(QUEUES) if queue not in heard]
@@ -149,7 +152,7 @@ class Classic:
                 flow.result()
             deadline = time.monotonic() + PATIENCE_S * min(self.servers.cluster.gates, 2)
             while True:
-                self.records = {kind: self.take_record(kind) for kind in play.TYPES}
+                self.records = {kind: self.take_record(kind) for kind in self.topics}
                 if all(record.is_complete() for record in self.records.values()) or time.monotonic() > deadline:
                     break
                 time.sleep(0.3)

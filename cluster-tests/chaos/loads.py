@@ -6,6 +6,7 @@ The classic clients are in classic_load.py and churn_load.py.
 import itertools
 import json
 import os
+import platform
 import random
 import subprocess
 import threading
@@ -25,6 +26,9 @@ ROOT = Path(__file__).resolve().parents[2]
 BUILT = ROOT / "build/clients/chaos"
 NICENESS = 2  # of the clients, so that on a small machine they do not starve the nodes
 CLASSIC = {"classic-java": "5.5.1", "classic-go": "go"}  # with the names that cluster-tests/lib/classic.sh has for them
+USUAL_CLASSIC = tuple(CLASSIC)  # A scenario has these unless it names its clients.
+if platform.machine() == "x86_64":  # PyPI has the C++ library for no other processor.
+    CLASSIC["classic-cpp"] = "cpp"
 CHURN = {"churn-java4": "4.9.8", "churn-java5": "5.5.1", "churn-go": "go"}
 Recorder = Callable[[Send], None]
 

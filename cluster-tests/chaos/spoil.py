@@ -187,7 +187,7 @@ CLASSIC_SPOILS: list[tuple[str, str, str, Callable[[Record], object]]] = [
 
 
 def classic_histories(t: Trial) -> None:
-    for client in [load for load in t.loads.values() if isinstance(load, Classic)]:
+    for client in [load for load in t.loads.values() if isinstance(load, Classic) and not load.is_cpp]:
         for clause, kind, what, spoil in CLASSIC_SPOILS:
             record = copy.deepcopy(client.records[kind])
             is_sound = check_history(write(t, record.history())).returncode == 0

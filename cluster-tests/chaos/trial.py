@@ -23,7 +23,7 @@ from cluster import Cluster, Shape
 from cold_storage import Bucket
 from faults import JAVA_AFTER_RESETS, Fault, kill
 from lab import Failure, run, until
-from loads import BUILT, CHURN, CLASSIC, ROOT, Generator, Official, Operators, Servers, background
+from loads import BUILT, CHURN, CLASSIC, ROOT, USUAL_CLASSIC, Generator, Official, Operators, Servers, background
 from verdicts import ANY_NODE_S, GENERATOR, OFFICIAL_S, SHARD_LANE, Health, Says, Send, longest_gap, unreported_stalls
 
 HOLD_S = 8  # long enough for a failover, and for health to call a stall critical
@@ -32,7 +32,7 @@ SETTLE_S = 100  # for health to be ok after a heal; a storage node that was full
 SLOW_SEND_S = 1.5  # a send that takes so long shows a stall, in which other requests may have timed out
 STALE_ROUTE_S = 60  # for so long after a fault, a classic client may use a route or a connection that no longer works
 COLD_PART = 0.9  # of the cold bytes that the final read must fetch; some segments hold no message of the generator
-LANES = {GENERATOR: 14, "official": 9}
+LANES = {GENERATOR: 14, "official": 9, "classic-cpp": 8}
 
 
 @dataclass
@@ -46,7 +46,7 @@ class Scenario:
     short: tuple[str, ...] | None = None  # the official clients that it uses as a part of --short; None: it is no part of that
     is_long: bool = False  # it runs only by name
     is_calm: bool = False  # it injects no fault
-    clients: tuple[str, ...] = ("java", "go", "python", *CLASSIC)
+    clients: tuple[str, ...] = ("java", "go", "python", *USUAL_CLASSIC)
     has_push: bool = False
     spare_computes: int = 0
     operator_period_s: float = 2  # 0: no metadata load
@@ -274,7 +274,7 @@ class Trial:
         self.loads |= zip(self.languages, play.together(*starts) if starts else [], strict=True)
         if self.scenario.operator_period_s:
             self.loads["metadata"] = Operators(self.cluster, self.seed, self.scenario.operator_period_s)
-        lanes = LANES[GENERATOR] + LANES["official"] * len(self.languages)
+        lanes = sum(LANES.get(name, LANES["official"]) for name in self.clients)
         until("every lane has sent a message", lambda: len(self.successes) == lanes, 60 * self.gates)
         time.sleep(2)
 
