@@ -86,13 +86,13 @@ static const struct view views[] = {
 
     { "Group", .fields = CHANGE COUNTS "group id order maxAttempts retry orderedRetryMs maxRenewMs created "
         "maxReceiveTps lite paused deadLetters unhandledDeadLetters receiveRate complete topics:GroupTopic "
-        "members:Member subscriptionsDiffer differingFilters:Filters locks:Lock "
+        "members:Member subscriptionsDiffer namespacesDiffer differingFilters:Filters locks:Lock "
         "assignments:Assignment assignmentsComplete lost losses:Loss topic may " },
     { "Loss", .fields = "topic cause count upperBound lastAgeMs ", has_visible_topic },
     { "GroupTopic", .fields = COUNTS "topic queues:GroupQueue " },
     { "GroupQueue", .fields = COUNTS "queue shard minOffset maxOffset consumed delivered " },
     { "Member", .fields = "clientId protocol type language version address hostname connected silentMs "
-        "subscriptions:Subscription broadcasting duplicate addresses " },
+        "subscriptions:Subscription namespace broadcasting duplicate addresses " },
     { "Subscription", .fields = "topic filterType filter ", has_visible_topic },
     { "Filters", .fields = "topic filters:Filter " },
     { "Filter", .fields = "filterType filter liveMs " },

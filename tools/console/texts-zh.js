@@ -461,6 +461,7 @@ export default {
   'The instance did not exist then, or the period has not begun.': '当时实例尚不存在，或该周期还未开始。',
   'The instance sleeps. Its figures appear when a client wakes it.': '实例已休眠。客户端将其唤醒后才会显示数据。',
   'The lag is not known now': '当前无法得知堆积情况',
+  'The members have different namespaces. namespaceV2 separates nothing, so they share the same topics and this group. Give each stage its own instance.': '成员的命名空间不一致。namespaceV2 不提供任何隔离，这些成员共用相同的主题和该组。请为每个环境使用单独的实例。',
   'The members have different subscriptions, so the group may skip messages. Give all of them the same topics and filters.': '成员的订阅关系不一致，该组可能漏掉消息。请让所有成员使用相同的主题和过滤条件。',
   'The message has more events than the timeline can hold.': '该消息的事件过多，时间线无法全部显示。',
   'The message is recalled.': '消息已撤回。',

@@ -116,6 +116,24 @@ static void print_duplicate(const struct json_value *member)
            "instance name.\n");
 }
 
+static void print_namespaces(const struct json_value *members)
+{
+    printf("\nWarning: the classic members have different namespaces. namespaceV2 separates "
+           "nothing, so they\nshare the same topics and this group. Give each stage its own "
+           "instance.\n");
+    for (size_t i = 0; i < json_count(members); i++) {
+        const struct json_value *member = json_at(members, i);
+
+        if (strcmp(json_get_text(member, "protocol", ""), "classic") != 0)
+            continue;
+        printf("  ");
+        print_clean(json_get_text(member, "clientId", "?"));
+        printf(": ");
+        print_clean(json_get_text(member, "namespace", "(none)"));
+        printf("\n");
+    }
+}
+
 static void print_classic_faults(const struct json_value *object)
 {
     const struct json_value *members = json_get(object, "members");
@@ -124,6 +142,8 @@ static void print_classic_faults(const struct json_value *object)
         printf("\nThe subscriptions of the classic members differ. Each queue belongs to one "
                "member, so messages\ncan stay unread or be skipped. Give each application its own "
                "group.\n");
+    if (json_get_bool(object, "namespacesDiffer", false))
+        print_namespaces(members);
     for (size_t i = 0; i < json_count(members); i++) {
         if (json_get_bool(json_at(members, i), "duplicate", false))
             print_duplicate(json_at(members, i));

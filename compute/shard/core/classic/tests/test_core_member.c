@@ -18,7 +18,8 @@ static struct harness h;
 static struct arena arena;
 static uint32_t format;
 static uint8_t buffer[2 * MEMBER_DESCRIPTION_BYTES_MAX];
-static struct member_news news; /* of the last answer */
+static struct member_news news;   /* of the last answer */
+static struct bytes namespace_v2; /* of the next join */
 
 static void set_up(void)
 {
@@ -82,7 +83,8 @@ static enum status change(
     struct writer out = writer_make(buffer + sizeof(buffer) / 2, sizeof(buffer) / 2);
 
     if (filter != NULL) {
-        member_description_encode(&description, &(struct member_description){ .version = 479 });
+        member_description_encode(&description,
+            &(struct member_description){ .version = 479, .namespace_v2 = namespace_v2 });
         member_subscription_encode(&description,
             &(struct member_subscription){ BYTES_LITERAL("t"), false, bytes_from_text(filter) });
     }
@@ -297,6 +299,26 @@ Test(core_member, differing_subscriptions_are_reported_once)
         cr_assert(join("c", HOME, "A"));
         cr_assert_eq(renew("a", HOME, "h:1", news.version), STATUS_NOT_FOUND);
     }
+}
+
+Test(core_member, differing_namespaces_are_reported_once_by_each_owner)
+{
+    namespace_v2 = BYTES_LITERAL("live");
+    cr_assert(join("a", HOME, "A"));
+    cr_assert(join("b", HOME, "A"));
+    cr_assert_eq(renew("a", HOME, "h:1", news.version), STATUS_NOT_FOUND);
+    namespace_v2 = BYTES_LITERAL("test");
+    cr_assert(join("b", HOME, "A"));
+    uint64_t version = news.version;
+    for (int owner = 0; owner < 2; owner++) {
+        cr_assert_eq(renew("a", HOME, "h:1", version), STATUS_OK);
+        cr_assert_eq(news.flags, MEMBER_NEWS_NAMESPACES);
+        cr_assert_eq(renew("a", HOME, "h:1", version), STATUS_NOT_FOUND);
+        take_over();
+    }
+    struct member_roster all = roster(MEMBER_DETAIL_ALL, "");
+    cr_assert(bytes_equal_text(all.members[1].description.namespace_v2, "test"));
+    cr_assert(member_roster_mixes_namespaces(&all) && !member_roster_differs(&all));
 }
 
 Test(core_member, an_id_on_two_hosts_is_reported_but_a_move_is_not)
