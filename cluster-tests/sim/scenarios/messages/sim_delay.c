@@ -224,17 +224,30 @@ const char *sim_delay_end(struct sim_clients *clients)
     return clients->delay.has_stale_handle ? "C11: the handle of a receipt was refused" : NULL;
 }
 
+/* Messages enter their queues in the order of their due times, even if a burst is released late. */
+static bool is_older(const struct history *history, const struct history_event *got, uint64_t due_us)
+{
+    for (size_t i = 0; i < history->count && got->stored_us > due_us; i++) {
+        const struct history_event *send = &history->events[i];
+
+        if (send->kind == HISTORY_SEND && send->value == got->value)
+            return send->due_us <= due_us && send->completed_us <= due_us;
+    }
+    return got->stored_us <= due_us;
+}
+
 /* True if a consumer was still reading older messages shortly before this one could expire. */
 static bool is_behind_backlog(const struct sim_clients *clients, const struct history_event *send)
 {
-    uint64_t expiry_us = send->due_us + clients->world->options.retention_s * 1000000;
+    uint64_t retention_us = clients->world->options.retention_s * 1000000;
 
     for (size_t i = 0; i < clients->history.count; i++) {
         const struct history_event *got = &clients->history.events[i];
 
         if (got->kind == HISTORY_GOT && got->topic == send->topic && got->attempt == 1 &&
-            got->stored_us != 0 && got->stored_us <= send->due_us &&
-            got->completed_us + PAUSE_US >= expiry_us)
+            got->stored_us != 0 &&
+            got->completed_us + PAUSE_US >= u64_max(send->due_us, got->stored_us) + retention_us &&
+            is_older(&clients->history, got, send->due_us))
             return true;
     }
     return false;
