@@ -6,6 +6,9 @@
  *   Apache's meaning   startOffset  popTime  invisibleTime  reviveQid  retry  broker  queue  offset
  *   ours               given        popTime  invisibleTime  attempt    0      broker  queue  offset
  *
+ * A client drops a message unseen if its own clock is past popTime plus invisibleTime. If that clock
+ * is ahead of cluster time, popTime is moved by the lead, and a ninth part holds the lead.
+ *
  * The group's resent copies have a queue of the same number in every shard. So `queue` names one of
  * them as QUEUES_MAX plus the shard's number. The text is not signed: a user who may consume in a
  * group could acknowledge its messages anyway. */
@@ -24,8 +27,9 @@
 #define WAIT_MS_MAX      15000 /* clients wait a little longer than they ask for */
 #define INVISIBLE_MS_MIN 1000u
 #define ATTEMPT_TOLD_MAX 16u /* from the next one on, Java acknowledges a message that fails */
-#define CHECKPOINT_PARTS 8
-#define CHECKPOINT_BYTES (NAME_BYTES_MAX + 160)
+#define BORN_MS_MAX      (INT64_MAX / 2) /* Java must be able to add to it */
+#define CHECKPOINT_PARTS 9
+#define CHECKPOINT_BYTES (NAME_BYTES_MAX + 184)
 
 static bool check_names(struct remoting_op *op, struct bytes topic, struct bytes group)
 {
@@ -98,15 +102,32 @@ void remoting_pop_mode(struct remoting_op *op)
 
 /* ---- 200050: receiving ----------------------------------------------------------------------- */
 
-static void write_checkpoint(const struct consume_op *poll, const struct view_instance *instance,
-    uint32_t shard_number, const struct record_message *message, char out[CHECKPOINT_BYTES])
+/* Returns how far the client's clock was ahead of cluster time when its request arrived. */
+static uint64_t clock_lead_ms(const struct remoting_op *op)
 {
-    (void)text_format(out, CHECKPOINT_BYTES, "POP_CK\001%llu %llu %llu %u 0 %s %u %llu\002",
+    int64_t born_ms = remoting_frame_number(&op->frame, "bornTime", 0);
+    uint64_t waited_ms = (env_now_ns(op->remoting->env) - op->base.begun_ns) / NS_PER_MS;
+    uint64_t its_now_ms = (uint64_t)born_ms + waited_ms;
+
+    if (born_ms <= 0 || born_ms > BORN_MS_MAX)
+        return 0;
+    return its_now_ms - u64_min(its_now_ms, cluster_view_time_ms(op->base.broker->view));
+}
+
+static void write_checkpoint(const struct consume_op *poll, const struct view_instance *instance,
+    uint32_t shard_number, const struct record_message *message, uint64_t lead_ms,
+    char out[CHECKPOINT_BYTES])
+{
+    char lead[24] = "";
+
+    if (lead_ms > 0)
+        (void)text_format(lead, sizeof(lead), " %llu", (unsigned long long)lead_ms);
+    (void)text_format(out, CHECKPOINT_BYTES, "POP_CK\001%llu %llu %llu %u 0 %s %u %llu%s\002",
         (unsigned long long)poll->given,
-        (unsigned long long)(message->invisible_until_ms - poll->invisible_ms),
+        (unsigned long long)(message->invisible_until_ms - poll->invisible_ms + lead_ms),
         (unsigned long long)poll->invisible_ms, message->attempt, instance->broker_name,
         queue_is_resent(message->queue) ? QUEUES_MAX + shard_number : message->queue,
-        (unsigned long long)message->offset);
+        (unsigned long long)message->offset, lead);
 }
 
 static void answer_messages(struct remoting_op *op, const struct receive *receive)
@@ -125,10 +146,11 @@ static void answer_messages(struct remoting_op *op, const struct receive *receiv
         return;
     }
     struct remoting_delivery delivery = remoting_deliver_from(op->origin, topic);
+    uint64_t lead_ms = clock_lead_ms(op);
     for (uint32_t i = 0; i < poll->message_count; i++) {
         struct record_message told = poll->messages[i];
 
-        write_checkpoint(poll, instance, shard->row.number, &told, checkpoint);
+        write_checkpoint(poll, instance, shard->row.number, &told, lead_ms, checkpoint);
         delivery.more_properties = bytes_from_text(checkpoint);
         told.attempt = (uint32_t)u64_min(
             (uint64_t)told.classic.reconsume_count + told.attempt, ATTEMPT_TOLD_MAX);
@@ -137,7 +159,7 @@ static void answer_messages(struct remoting_op *op, const struct receive *receiv
     }
     receive_delivered(receive);
     remoting_out_init(&answer, REMOTING_SUCCESS);
-    remoting_out_put_number(&answer, "popTime", (int64_t)cluster_view_time_ms(view));
+    remoting_out_put_number(&answer, "popTime", (int64_t)(cluster_view_time_ms(view) + lead_ms));
     remoting_out_put_number(&answer, "invisibleTime", (int64_t)poll->invisible_ms);
     remoting_out_put_number(&answer, "reviveQid", 0);
     remoting_out_put_number(&answer, "restNum", 0);
@@ -263,7 +285,7 @@ void remoting_pop(struct remoting_op *op)
 /* Reads the parts that are numbers. The others become 0. */
 static bool read_checkpoint(struct bytes text, uint64_t parts[CHECKPOINT_PARTS])
 {
-    const unsigned broker_part = 5;
+    const unsigned broker_part = 5, lead_part = 8;
 
     for (unsigned i = 0; i < CHECKPOINT_PARTS; i++) {
         size_t size_bytes = 0;
@@ -271,7 +293,7 @@ static bool read_checkpoint(struct bytes text, uint64_t parts[CHECKPOINT_PARTS])
         while (size_bytes < text.size_bytes && text.base[size_bytes] != ' ')
             size_bytes++;
         parts[i] = 0;
-        if (i != broker_part &&
+        if (i != broker_part && (i != lead_part || size_bytes > 0) &&
             text_parse_u64(bytes_make(text.base, size_bytes), &parts[i]) != STATUS_OK)
             return false;
         text = bytes_after(text, size_bytes + (size_bytes < text.size_bytes));
@@ -291,7 +313,7 @@ static bool read_receipt(struct remoting_op *op, const struct view_instance *ins
     if (group == NULL || !read_checkpoint(remoting_op_field(op, "extraInfo"), parts))
         return false;
     /* In a topic or group that is newer than the delivery, the offset names another delivery. */
-    if (parts[1] < u64_max(topic->reused_ms, group->reused_ms))
+    if (parts[1] - u64_min(parts[1], parts[8]) < u64_max(topic->reused_ms, group->reused_ms))
         return false;
     uint64_t attempt = parts[3], queue = parts[6];
     bool is_resent = queue >= QUEUES_MAX;

@@ -20,13 +20,18 @@ static int end_delivery(int code, const char *checkpoint)
             "orders" } });
 }
 
-static void pop_checkpoint(char out[128])
+static void checkpoint_of(struct classic_request request, char out[128])
 {
-    cr_assert_eq(classic_call(pop("3000")), 0, "%s", classic.heard.remark);
+    cr_assert_eq(classic_call(request), 0, "%s", classic.heard.remark);
     struct bytes body = classic.heard.body;
     const char *first = (const char *)memmem(body.base, body.size_bytes, "POP_CK\1", 7);
     cr_assert_not_null(first);
     (void)text_copy(out, 128, bytes_make(first + 7, strcspn(first + 7, "\2")));
+}
+
+static void pop_checkpoint(char out[128])
+{
+    checkpoint_of(pop("3000"), out);
 }
 
 Test(remoting_pop, all_queues_are_assigned_as_one)
@@ -76,6 +81,29 @@ Test(remoting_pop, the_client_never_sees_the_count_at_which_it_would_discard_a_m
         cr_expect_eq(classic.heard.body.base[75], u64_min(attempt - 1, 15));
         compute_fixture_run_ms(&classic.r, 5100);
     }
+}
+
+/* Returns the popTime of a delivery to a client whose clock is `lead_ms` ahead, minus its time. */
+static int64_t pop_with_clock(int64_t lead_ms)
+{
+    int64_t born_ms = (int64_t)cluster_view_time_ms(classic.r.node->view) + lead_ms;
+    struct classic_request request = pop("3000");
+    char born[24], checkpoint[128];
+
+    (void)text_format(born, sizeof(born), "%lld", (long long)born_ms);
+    request.fields[2] = "bornTime";
+    request.fields[3] = born;
+    checkpoint_of(request, checkpoint);
+    cr_expect_eq(end_delivery(200051, checkpoint), 0, "%s", classic.heard.remark);
+    return strtoll(strchr(checkpoint, ' '), NULL, 10) - born_ms;
+}
+
+Test(remoting_pop, a_delivery_has_not_expired_by_a_clock_that_is_ahead)
+{
+    (void)send_one(&classic.r, "orders", "ahead");
+    cr_expect_lt(llabs(pop_with_clock(90000)), 1000);
+    (void)send_one(&classic.r, "orders", "behind");
+    cr_expect_geq(pop_with_clock(-90000), 90000, "a clock that is behind gets cluster time");
 }
 
 Test(remoting_pop, a_consumer_may_ask_for_the_oldest_message)
