@@ -86,8 +86,7 @@ struct member_description {
     struct bytes namespace_v2;  /* as the client has set it, or empty; it separates nothing */
 };
 
-/* No topic has a control character. Versions that know no namespaces take this for a subscription,
- * so the description needs no format. */
+/* No topic has a control character. Versions before FORMAT_LOSSES take this for a subscription. */
 #define MEMBER_NAMESPACE_TOPIC "\001namespace"
 
 #define MEMBER_DESCRIPTION_HEAD_BYTES   8u

@@ -317,9 +317,11 @@ static bool parse_heartbeat(struct remoting_op *op, struct remoting_heartbeat *o
 
     if (json == NULL)
         return false;
-    const struct member_description sender = { .language = op->frame.language,
-        .version = (uint32_t)op->frame.version,
-        .namespace_v2 = remoting_op_field(op, "ns") };
+    struct member_description sender = { .language = op->frame.language,
+        .version = (uint32_t)op->frame.version };
+    /* Members on a node of an earlier version would seem to have another namespace. */
+    if (*cluster_view_format(op->base.broker->view) >= FORMAT_LOSSES)
+        sender.namespace_v2 = remoting_op_field(op, "ns");
     enum status status = remoting_heartbeat_decode(json, sender, &op->base.arena, out, &why);
     json_release(json);
     if (status == STATUS_INVALID)
