@@ -275,6 +275,14 @@ static void compute_on_user(struct user_id user, void *context)
     grpc_gateway_user_changed(node->gateway, user);
 }
 
+static void compute_on_policy(const struct view_group *group, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    if (node->gateway != NULL)
+        grpc_gateway_group_changed(node->gateway, group);
+}
+
 /* Polls wait at the shards where their topic had queues. */
 static void compute_on_queues(struct topic_id topic, void *context)
 {
@@ -737,6 +745,7 @@ static void compute_make_clients(struct compute_node *node, const struct meta_cl
         .on_node = compute_on_node,
         .on_instance = compute_on_instance,
         .on_user = compute_on_user,
+        .on_policy = compute_on_policy,
         .on_queues = compute_on_queues,
         .on_row = compute_on_row,
         .on_index = compute_on_index,

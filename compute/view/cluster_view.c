@@ -242,6 +242,14 @@ static void fill_group(struct view_group *to, const struct meta_group *row)
     (void)text_copy(to->name, sizeof(to->name), row->name);
 }
 
+static bool changes_policy(const struct view_group *known, const struct meta_group *row)
+{
+    return known->id.value != 0 &&
+           (known->fifo != row->fifo || known->max_attempts != row->max_attempts ||
+               known->retry != group_retry(row) ||
+               known->retry_fixed_ms != group_retry_fixed_ms(row));
+}
+
 static void fill_user(struct mem *mem, struct view_user *to, const struct meta_user *row)
 {
     size_t networks_bytes = row->networks.size_bytes, rules_bytes = row->rules.size_bytes;
@@ -428,6 +436,8 @@ static void view_on_row(const struct meta_row *from, void *context)
         row->shard.moved_ns = env_now_ns(view->env);
     if (row->table == META_TABLE_SHARD && row->shard.row.is_asleep && !from->shard.is_asleep)
         row->shard.woken_ns = env_now_ns(view->env);
+    bool has_new_policy =
+        row->table == META_TABLE_GROUP && changes_policy(&row->group, &from->group);
     fill_row(view->env->mem, row, from);
     if (row->table == META_TABLE_INSTANCE && BUG(view->env, mapped_by_current_count))
         row->instance.initial_shard_count = row->instance.shard_count;
@@ -442,6 +452,8 @@ static void view_on_row(const struct meta_row *from, void *context)
     if (queue_count != 0 && row->topic.queue_count > queue_count &&
         view->handlers.on_queues != NULL)
         view->handlers.on_queues(row->topic.id, view->handlers.context);
+    if (has_new_policy && view->handlers.on_policy != NULL)
+        view->handlers.on_policy(&row->group, view->handlers.context);
 }
 
 static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *context)

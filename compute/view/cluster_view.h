@@ -116,6 +116,8 @@ struct cluster_view_handlers {
     void (*on_node)(const struct view_node *node, void *context);             /* new or changed */
     void (*on_instance)(const struct view_instance *instance, void *context); /* new or changed */
     void (*on_user)(struct user_id user, void *context);                      /* changed or gone */
+    /* The group has got another order, number of attempts or retry schedule. */
+    void (*on_policy)(const struct view_group *group, void *context);
     /* It got more. Topic 0: an instance got more shards, so its dead letters have more queues. */
     void (*on_queues)(struct topic_id topic, void *context);
     /* Its row is still there, and goes after the call. */

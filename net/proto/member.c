@@ -450,3 +450,23 @@ enum status member_lock_line_next(struct reader *in, struct member_lock_line *ou
     TRY(reader_u32_le(in, &out->left_ms));
     return read_client(in, &out->client);
 }
+
+/* ---- caches ---------------------------------------------------------------------------------- */
+
+void member_cache_encode(struct writer *out, const struct member_cache *cache)
+{
+    writer_u64_le(out, cache->group.value);
+    member_queue_encode(out, cache->topic, cache->queue);
+    writer_u64_le(out, cache->offset);
+}
+
+enum status member_cache_next(struct reader *in, struct member_cache *out)
+{
+    if (reader_left(in) == 0)
+        return STATUS_END;
+    if (reader_left(in) < MEMBER_CACHE_BYTES)
+        return STATUS_INVALID;
+    TRY(reader_u64_le(in, &out->group.value));
+    TRY(member_queue_next(in, &out->topic, &out->queue));
+    return reader_u64_le(in, &out->offset);
+}

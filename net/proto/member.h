@@ -23,6 +23,9 @@
  *                      u32. Answer: is_granted u8 for each. TOO_LARGE: the shard is at its limit
  *   ASK_LOCK_RELEASE   the same. Answer: is_released u8 for each
  *   ASK_LOCK_LIST      group u64. Answer: topic u64, queue u32, left_ms u32, client blob for each
+ *   ASK_CACHE_CHECK    for each queue: group u64, topic u64, queue u32, and the first offset that a
+ *                      consumer has cached, u64. Answer: the same for each cache that a reset or a
+ *                      purge has outdated, with the offset where the consumer should continue
  *
  *   MEMBER_TELL        from one compute node to the others: news. The answer is empty */
 #pragma once
@@ -249,3 +252,18 @@ struct member_lock_line {
 void member_lock_line_encode(struct writer *out, const struct member_lock_line *line);
 /* Returns END behind the last one. */
 MUST_USE enum status member_lock_line_next(struct reader *in, struct member_lock_line *out);
+
+/* ---- caches ---------------------------------------------------------------------------------- */
+
+struct member_cache {
+    struct group_id group;
+    struct topic_id topic;
+    uint32_t queue;
+    uint64_t offset;
+};
+
+#define MEMBER_CACHE_BYTES (16u + MEMBER_QUEUE_BYTES)
+
+void member_cache_encode(struct writer *out, const struct member_cache *cache);
+/* Returns END behind the last one. */
+MUST_USE enum status member_cache_next(struct reader *in, struct member_cache *out);

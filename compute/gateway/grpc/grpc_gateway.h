@@ -34,6 +34,8 @@ void grpc_gateway_stop(
 /* Streams (polls, pulls, Telemetry) of a user who is gone or has another secret end: nobody waits
  * on with what was taken away. */
 void grpc_gateway_user_changed(struct grpc_gateway *gateway, struct user_id user);
+/* Sends the group's push consumers their new settings. They would ask only after minutes. */
+void grpc_gateway_group_changed(struct grpc_gateway *gateway, const struct view_group *group);
 /* Every request of a deleted instance is refused with that reason, and its clients are forgotten.
  */
 void grpc_gateway_instance_gone(struct grpc_gateway *gateway, const struct view_instance *instance);

@@ -221,6 +221,58 @@ static size_t count_topics(const PB(Settings) * settings)
                : settings->subscription->n_subscriptions;
 }
 
+/* Returns false if the command is equal to the last answer. */
+static bool telemetry_keep_answer(struct telemetry *telemetry, const PB(TelemetryCommand) * command)
+{
+    struct mem *mem = telemetry->op->gateway->env->mem;
+    size_t size_bytes = grpc_packed_bytes(&command->base);
+    uint8_t *packed = (uint8_t *)mem_alloc(mem, size_bytes);
+
+    grpc_pack(&command->base, packed);
+    bool is_new = !bytes_equal(
+        bytes_make(packed, size_bytes), bytes_make(telemetry->answer, telemetry->answer_bytes));
+    mem_free(mem, telemetry->answer);
+    telemetry->answer = packed;
+    telemetry->answer_bytes = size_bytes;
+    return is_new;
+}
+
+/* The last answer has the client's own settings too, so it is merged with the group again. */
+static void telemetry_update(struct telemetry *telemetry, const struct view_group *group)
+{
+    struct grpc_op *op = telemetry->op;
+    struct ProtobufCMessage *unpacked;
+
+    if (telemetry->is_busy || !telemetry->was_answered || op->call == NULL || op->is_answered)
+        return;
+    arena_reset(&op->base.arena);
+    telemetry->command = NULL;
+    if (grpc_unpack(PB_DESCRIPTOR(telemetry_command), &op->base.arena,
+            bytes_make(telemetry->answer, telemetry->answer_bytes), &unpacked) != STATUS_OK)
+        return;
+    PB(TelemetryCommand) *command = (PB(TelemetryCommand) *)unpacked;
+    if (grpc_settings_merge(command->settings, &op->base.sdk, group, false, &op->base.arena) &&
+        telemetry_keep_answer(telemetry, command) && grpc_call_is_writable(op->call))
+        grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
+}
+
+static void update_session(struct session *session, void *context)
+{
+    const struct view_group *group = *(const struct view_group **)context;
+
+    /* Rust's simple consumer logs a warning for each command, and no simple consumer retries. */
+    if (session->group.value != group->id.value || session->kind != SESSION_PUSH)
+        return;
+    session->is_told_concurrent |= !group->fifo && session->lite != SESSION_LITE;
+    for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next)
+        telemetry_update(at, group);
+}
+
+void grpc_gateway_group_changed(struct grpc_gateway *gateway, const struct view_group *group)
+{
+    session_each(gateway->broker->sessions, update_session, (void *)&group);
+}
+
 static void telemetry_answer(struct telemetry *telemetry)
 {
     struct grpc_op *op = telemetry->op;
@@ -231,10 +283,7 @@ static void telemetry_answer(struct telemetry *telemetry)
     grpc_members_profile(&telemetry->profile, mem, command->settings);
     telemetry->denied_count = count_denied_topics(telemetry);
     command->status = &ok;
-    mem_free(mem, telemetry->answer);
-    telemetry->answer_bytes = grpc_packed_bytes(&command->base);
-    telemetry->answer = (uint8_t *)mem_alloc(mem, telemetry->answer_bytes);
-    grpc_pack(&command->base, telemetry->answer);
+    (void)telemetry_keep_answer(telemetry, command);
     command->status = NULL;
     if (!telemetry->was_answered && grpc_call_is_proxied(op->call))
         env_timer_after_ms(

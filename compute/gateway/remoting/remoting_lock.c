@@ -10,7 +10,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/message/remoting_json.h"
 #include "compute/gateway/remoting/remoting_heartbeat.h"
-#include "compute/gateway/remoting/remoting_op.h"
+#include "compute/gateway/remoting/remoting_outdated.h"
 #include "compute/router/ask_all.h"
 
 #define NS_PER_MS  UINT64_C(1000000)
@@ -50,6 +50,19 @@ static struct locking *locking_of(struct request *request)
 
 /* ---- the answer ------------------------------------------------------------------------------ */
 
+/* A consumer that is stuck at its very first message has no offset to commit. */
+static void check_cache(const struct locking *locking, const struct named_queue *queue)
+{
+    struct remoting_peer *peer = locking->op->peer;
+    struct cluster_view *view = locking->op->base.broker->view;
+    const struct view_group *group = cluster_view_group_by_id(view, locking->locks.group);
+    const struct view_topic *topic = cluster_view_topic_by_id(view, queue->topic);
+
+    if (group != NULL && topic != NULL)
+        remoting_outdated_check(
+            peer, remoting_trail_use(peer, group, topic, (uint32_t)queue->number));
+}
+
 static void answer_granted(const struct locking *locking)
 {
     struct json_value *json = json_make_object(), *set = json_make_array();
@@ -59,6 +72,7 @@ static void answer_granted(const struct locking *locking)
 
         if (!queue->is_done)
             continue;
+        check_cache(locking, queue);
         struct json_value *one = json_make_object();
         json_put_bytes(one, "brokerName", queue->broker_name);
         json_put_i64(one, "queueId", queue->number);

@@ -6,7 +6,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
-#include "compute/gateway/remoting/remoting_trail.h"
+#include "compute/gateway/remoting/remoting_outdated.h"
 
 #define ANY_USE  (ACCESS_PUB | ACCESS_SUB | ACCESS_GET)
 #define ANY_READ (ACCESS_SUB | ACCESS_GET)
@@ -287,7 +287,10 @@ void remoting_offset_start(struct remoting_op *op)
 
 static void on_committed(struct request *request)
 {
-    remoting_op_answer_body(remoting_op_of(request), BYTES_NONE);
+    struct remoting_op *op = remoting_op_of(request);
+
+    remoting_outdated_check(op->peer, remoting_trail_use_of(op));
+    remoting_op_answer_body(op, BYTES_NONE);
 }
 
 /* Such a consumer's first pull gives its group a position. If there is none, its offset is that of

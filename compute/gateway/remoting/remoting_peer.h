@@ -71,6 +71,7 @@ struct remoting_peer {
     uint32_t serial;                /* of the last message that it sent */
     struct remoting_client *client; /* what its heartbeats say; NULL: it has sent none */
     struct remoting_trail *trails;  /* see remoting_trail.h */
+    struct remoting_outdated *outdated; /* see remoting_outdated.h; NULL: no check is gathered */
     uint64_t requester;             /* see remoting_forward_note_requester(); 0: none */
     struct remoting_buffer *buffer; /* see remoting_buffer.h; NULL: no send waits */
     uint64_t attended_until_ns;     /* see remoting_buffer_go.c */

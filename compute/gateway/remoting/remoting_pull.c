@@ -12,8 +12,8 @@
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
 #include "compute/gateway/remoting/remoting_origin.h"
+#include "compute/gateway/remoting/remoting_outdated.h"
 #include "compute/gateway/remoting/remoting_route.h"
-#include "compute/gateway/remoting/remoting_trail.h"
 #include "compute/quota/metering.h"
 
 #define NS_PER_MS   UINT64_C(1000000)
@@ -164,10 +164,12 @@ static void on_pulled(struct request *request)
         return;
     }
     remoting_trail_after_pull(op, topic, pull->next_offset);
-    if (queue->status == STATUS_INVALID)
+    if (queue->status == STATUS_INVALID) {
         code = code_to_move(op, queue);
-    else if (pull->next_offset > pull->offset && pull->next_offset < pull->max_offset)
+        remoting_outdated_check(op->peer, remoting_trail_use_of(op));
+    } else if (pull->next_offset > pull->offset && pull->next_offset < pull->max_offset) {
         code = REMOTING_PULL_RETRY_IMMEDIATELY; /* the filter has passed over messages */
+    }
     answer_init(&answer, code, pull, pull->next_offset);
     remoting_op_answer(op, &answer);
 }

@@ -44,11 +44,15 @@ static uint64_t generation_of(const struct view_topic *topic)
     return topic->id.value + topic->reused_ms;
 }
 
+static uint64_t names_key(struct bytes group_name, struct bytes topic_name, uint32_t queue)
+{
+    return checksum_xxh3_seeded(group_name, checksum_xxh3_seeded(topic_name, queue));
+}
+
 static uint64_t group_key(
     const struct remoting_op *op, const struct view_topic *topic, uint32_t queue)
 {
-    return checksum_xxh3_seeded(remoting_op_field(op, "consumerGroup"),
-        checksum_xxh3_seeded(bytes_from_text(topic->name), queue));
+    return names_key(remoting_op_field(op, "consumerGroup"), bytes_from_text(topic->name), queue);
 }
 
 static uint64_t query_key(const struct view_topic *topic, uint32_t queue)
@@ -98,6 +102,28 @@ void remoting_trail_on_close(struct remoting_peer *peer)
         next = (struct remoting_trail *)trail->hh.next;
         mem_free(peer->remoting->env->mem, trail);
     }
+}
+
+static struct remoting_queue_use *use_find(const struct remoting_peer *peer, uint64_t key)
+{
+    struct remoting_trail *trail = trail_find(peer, key);
+
+    return trail == NULL ? NULL : &trail->use;
+}
+
+struct remoting_queue_use *remoting_trail_use(const struct remoting_peer *peer,
+    const struct view_group *group, const struct view_topic *topic, uint32_t queue)
+{
+    return use_find(
+        peer, names_key(bytes_from_text(group->name), bytes_from_text(topic->name), queue));
+}
+
+struct remoting_queue_use *remoting_trail_use_of(const struct remoting_op *op)
+{
+    const struct queue_name *name = &((const struct queue_op *)op->base.state)->name;
+
+    return use_find(op->peer,
+        names_key(remoting_op_field(op, "consumerGroup"), name->topic, (uint32_t)name->id));
 }
 
 bool remoting_trail_each_use(const struct remoting_peer *peer, struct group_id group,
@@ -215,7 +241,12 @@ void remoting_trail_before_pull(
 
     if (progress == NULL)
         return;
-    use_of(op, topic, progress)->pulled_ns = op->base.begun_ns;
+    struct remoting_queue_use *use = use_of(op, topic, progress);
+    use->pulled_ns = op->base.begun_ns;
+    if (puller == REMOTING_PULLER_PUSH && queue->mode == SHARD_PULL_SHARED)
+        remoting_cache_on_pull(&use->cache, offset, use->pulled_ns);
+    if (queue->has_commit)
+        remoting_cache_on_commit(&use->cache, queue->commit_offset, use->pulled_ns);
     if (progress->pull_generation == generation) {
         /* A consumer that restarts from its file may keep the connection. */
         if (offset <= progress->next_offset || was_asked_for(op, topic, may_seek, true))
@@ -248,6 +279,11 @@ void remoting_trail_after_pull(
 
     if (progress == NULL)
         return;
+    remoting_cache_on_answer(&CONTAINER_OF(progress, struct remoting_trail, progress)->use.cache,
+        queue->status == STATUS_OK        ? REMOTING_CACHE_MESSAGES
+        : queue->status == STATUS_INVALID ? REMOTING_CACHE_SENT_BACK
+                                          : REMOTING_CACHE_NOTHING,
+        next_offset, env_turn_ns(op->remoting->env));
     if (queue->status == STATUS_INVALID) {
         progress->sent_back_generation = generation_of(topic);
         progress->sent_back_offset = next_offset;
@@ -306,7 +342,9 @@ bool remoting_trail_before_commit(struct request *request, const struct view_top
 
     if (progress == NULL)
         return true;
-    use_of(op, topic, progress)->committed_ns = op->base.begun_ns;
+    struct remoting_queue_use *use = use_of(op, topic, progress);
+    use->committed_ns = op->base.begun_ns;
+    remoting_cache_on_commit(&use->cache, (uint64_t)queue->offset, use->committed_ns);
     if (is_checked)
         queue->reader.origin = (uint8_t)origin_of_commit(op, topic, progress);
     progress->commit_offset = (uint64_t)queue->offset;

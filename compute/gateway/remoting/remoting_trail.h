@@ -11,6 +11,7 @@
 #pragma once
 
 #include "compute/broker/consume/queue.h"
+#include "compute/gateway/remoting/core/remoting_cache.h"
 #include "compute/gateway/remoting/remoting_op.h"
 
 enum remoting_puller {
@@ -38,8 +39,14 @@ struct remoting_queue_use {
     struct topic_id topic;
     uint32_t queue;
     uint64_t pulled_ns, committed_ns; /* when the last such request began */
+    struct remoting_cache cache;      /* of a push consumer that shares its queues */
 };
 
+/* Returns NULL if the group has not used the queue through this connection, which may be NULL. */
+struct remoting_queue_use *remoting_trail_use(const struct remoting_peer *peer,
+    const struct view_group *group, const struct view_topic *topic, uint32_t queue);
+/* The same for the queue of the op's pull or commit. */
+struct remoting_queue_use *remoting_trail_use_of(const struct remoting_op *op);
 /* Visits each queue that the group has used. Returns false if a limit may have hidden some. */
 bool remoting_trail_each_use(const struct remoting_peer *peer, struct group_id group,
     void (*visit)(const struct remoting_queue_use *use, void *context), void *context);

@@ -6,7 +6,7 @@
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/classic/core_member.h"
 
-#define VERB_COUNT (ASK_LOCK_LIST - ASK_MEMBER_JOIN + 1)
+#define VERB_COUNT (ASK_CACHE_CHECK - ASK_MEMBER_JOIN + 1)
 #define STEPS_MAX  256u
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
@@ -17,6 +17,7 @@ static enum status read_answer(uint16_t verb, struct bytes answer, struct arena 
     struct member_roster roster;
     struct member_lock_line lock;
     struct member_news news;
+    struct member_cache cache;
 
     if (verb == ASK_MEMBER_LIST) {
         TRY(member_roster_decode(answer, arena, &roster));
@@ -25,6 +26,7 @@ static enum status read_answer(uint16_t verb, struct bytes answer, struct arena 
     }
     while (verb != ASK_LOCK_TAKE && verb != ASK_LOCK_RELEASE && reader_left(&in) > 0)
         TRY(verb == ASK_LOCK_LIST ? member_lock_line_next(&in, &lock)
+            : verb == ASK_CACHE_CHECK ? member_cache_next(&in, &cache)
                                   : member_news_next(&in, &news));
     return STATUS_OK;
 }

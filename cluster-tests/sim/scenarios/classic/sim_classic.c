@@ -42,7 +42,7 @@ struct sim_classic {
     struct sim_classic_ledger ledger;
     struct sim_classic_producer producers[PRODUCERS];
     struct sim_classic_consumers groups[SIM_CLASSIC_GROUP_COUNT];
-    struct sim_classic_reset reset;
+    struct sim_classic_reset reset, stuck;
     struct sim_classic_route route;
     struct sim_classic_limit limit;
     struct sim_settings settings;
@@ -94,7 +94,8 @@ struct sim_classic *sim_classic_start(
             &classic->groups[i], ledger, (enum sim_classic_group)i, classic->link_count);
         classic->link_count += SIM_CLASSIC_MEMBERS;
     }
-    sim_classic_reset_start(&classic->reset, ledger, classic->link_count++);
+    sim_classic_reset_start(&classic->reset, ledger, classic->link_count++, false);
+    sim_classic_reset_start(&classic->stuck, ledger, classic->link_count++, true);
     ledger->nemesis = nemesis;
     ledger->begun_ms = sim_world_now_ms(world);
     const char *why = sim_settings_begin(
@@ -267,6 +268,7 @@ static void stop_clients(struct sim_classic *classic)
             sim_classic_link_stop(&classic->groups[i].members[k].link);
     }
     sim_classic_link_stop(&classic->reset.link);
+    sim_classic_link_stop(&classic->stuck.link);
     sim_classic_link_stop(&classic->route.link);
     sim_classic_limit_stop(&classic->limit);
 }

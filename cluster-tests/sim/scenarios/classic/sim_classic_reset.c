@@ -9,8 +9,11 @@
 #define PARKED_MS      150u /* without faults, a pull has reached its shard after this time */
 #define AIM_MS_MIN     50u
 #define AIM_MS_MAX     1000u
+#define HOLD_MS 300u
+#define HOLDS_MAX 12u /* confirmed commits, after which the consumer must have been told */
+#define RESET_REQUEST 220
 
-enum action { COMMIT, QUERY, RESET, PULL, POLL, PARK };
+enum action { COMMIT, QUERY, RESET, PULL, POLL, PARK, HOLD };
 
 static const struct step {
     enum action action;
@@ -35,6 +38,11 @@ static const struct step {
     { PARK, false, 0, "a pull that waits" },
     { COMMIT, true, 0, "a commit" },
     { QUERY, true, 0, "a pull that waits commits only once" },
+}, stuck_steps[] = {
+    { COMMIT, false, 0, "a commit" },
+    { PULL, false, 0, "a pull that fills the cache" },
+    { RESET, true, 0, "a reset" },
+    { HOLD, false, 0, "a commit" },
 };
 
 static struct sim_classic_reset *reset_of(struct sim_classic_link *link)
@@ -42,11 +50,21 @@ static struct sim_classic_reset *reset_of(struct sim_classic_link *link)
     return CONTAINER_OF(link, struct sim_classic_reset, link);
 }
 
+static const struct step *step_at(const struct sim_classic_reset *reset, uint32_t index)
+{
+    return reset->is_stuck ? &stuck_steps[index] : &steps[index];
+}
+
+static void name_group(const struct sim_classic_reset *reset, char out[24])
+{
+    (void)text_format(out, 24, "%s%u", reset->is_stuck ? "stuck" : "replay", reset->group_number);
+}
+
 static void on_answer(struct sim_classic_link *link, const struct sim_classic_call *call,
     const struct classic_answer *answer)
 {
     struct sim_classic_reset *reset = reset_of(link);
-    const struct step *step = &steps[call->argument];
+    const struct step *step = step_at(reset, call->argument);
     int code = answer->code;
     uint64_t expected = step->is_at_end && step->action == QUERY ? reset->end : reset->target;
 
@@ -65,6 +83,9 @@ static void on_answer(struct sim_classic_link *link, const struct sim_classic_ca
             step->promise, code, step->code, reset->group_number);
         return;
     }
+    if (step->action == HOLD && ++reset->hold_count > HOLDS_MAX)
+        sim_classic_ledger_fail(link->ledger,
+            "a stuck consumer is not told of a reset (group stuck%u)", reset->group_number);
     link->ledger->deeds[SIM_CLASSIC_RESETS] += step->action == RESET;
     if (step->action != QUERY && code == 0)
         return;
@@ -79,17 +100,17 @@ static void on_answer(struct sim_classic_link *link, const struct sim_classic_ca
 static void take_step(struct sim_classic_reset *reset)
 {
     const struct sim_classic_ledger *ledger = reset->link.ledger;
-    const struct step *step = &steps[reset->step];
+    const struct step *step = step_at(reset, reset->step);
     const struct sim_classic_number queue = sim_classic_link_text(reset->queue);
     const struct sim_classic_number last = sim_classic_link_text(ledger->ends[reset->queue]);
     const struct sim_classic_number offset =
         sim_classic_link_text(step->is_at_end ? reset->end : reset->target);
     char group[24];
-    struct classic_request request = { .code = step->action == COMMIT ? 15 : 14,
+    struct classic_request request = { .code = step->action == QUERY ? 14 : 15,
         .fields = { "commitOffset", offset.text, "consumerGroup", group, "queueId", queue.text,
             "topic", ledger->topic } };
 
-    (void)text_format(group, sizeof(group), "replay%u", reset->group_number);
+    name_group(reset, group);
     if (step->action == RESET)
         request = (struct classic_request){ .code = 222,
             .fields = { "group", group, "isForce", "true", "offset", offset.text, "queueId",
@@ -160,10 +181,60 @@ static void on_tick(struct sim_classic_link *link, uint64_t now_ms)
     take_step(reset);
 }
 
-void sim_classic_reset_start(
-    struct sim_classic_reset *reset, struct sim_classic_ledger *ledger, uint32_t number)
+/* ---- a consumer that is stuck ---------------------------------------------------------------- */
+
+static void on_stuck_tick(struct sim_classic_link *link, uint64_t now_ms)
+{
+    struct sim_classic_reset *reset = reset_of(link);
+
+    if (reset->call_count > 0 || now_ms < reset->step_ms)
+        return;
+    if (reset->has_failed) {
+        reset->group_number++;
+        reset->has_failed = false;
+        reset->step = reset->hold_count = 0;
+        reset->step_ms = now_ms + 4 * ROUND_PAUSE_MS;
+        return;
+    }
+    if (reset->step == 0 && !begin_round(reset))
+        return;
+    if (reset->step == ARRAY_COUNT(stuck_steps)) {
+        reset->step--;
+        reset->step_ms = now_ms + HOLD_MS;
+    }
+    take_step(reset);
+}
+
+/* The next round begins, with a new group. */
+static void end_round(struct sim_classic_link *link)
+{
+    reset_of(link)->has_failed = true;
+}
+
+static void on_stuck_request(struct sim_classic_link *link, const struct classic_answer *request)
+{
+    const struct sim_classic_reset *reset = reset_of(link);
+    char group[24], named[256], table[128];
+
+    name_group(reset, group);
+    if (request->code != RESET_REQUEST || strcmp(classic_field(request, "group", named), group) != 0)
+        return;
+    (void)text_format(table, sizeof(table), "\"queueId\":%u,\"topic\":\"%s\"}:%" PRIu64 "}}",
+        reset->queue, link->ledger->topic, reset->end);
+    if (reset->step == 0 || step_at(reset, reset->step - 1)->action == COMMIT ||
+        step_at(reset, reset->step - 1)->action == PULL || !classic_has(request, table))
+        sim_classic_ledger_fail(link->ledger, "%s is told of a reset that nobody has made", group);
+    end_round(link);
+}
+
+void sim_classic_reset_start(struct sim_classic_reset *reset, struct sim_classic_ledger *ledger,
+    uint32_t number, bool is_stuck)
 {
     static const struct sim_classic_handlers handlers = { .on_tick = on_tick };
+    static const struct sim_classic_handlers stuck_handlers = {
+        .on_tick = on_stuck_tick, .on_request = on_stuck_request, .on_close = end_round
+    };
 
-    sim_classic_link_start(&reset->link, ledger, number, &handlers);
+    reset->is_stuck = is_stuck;
+    sim_classic_link_start(&reset->link, ledger, number, is_stuck ? &stuck_handlers : &handlers);
 }

@@ -574,6 +574,36 @@ Test(grpc_session, refused_settings_keep_the_retry_of_the_group, .init = open_fi
 
 /* An access key younger than the view: confirmed; settings that came meanwhile are not lost, and of
  * several the last counts. */
+Test(grpc_session, a_push_consumer_is_sent_the_changed_settings_of_its_group, .init = open_fixture)
+{
+    struct meta_row row = { .table = META_TABLE_GROUP,
+        .group = { .id = { 201 },
+            .instance = { 1 },
+            .name = BYTES_LITERAL("g"),
+            .max_attempts = 100,
+            .retry = META_RETRY_FIXED,
+            .retry_fixed_ms = 9000 } };
+    struct asked consumer, producer;
+
+    start(&consumer, "consumer", false);
+    start(&producer, "producer", true);
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&r, 100);
+    cr_assert_eq(consumer.frame_count, 2);
+    cr_expect_eq(asked_code(&consumer, 1), 20000);
+    const V2(Settings) *settings = heard(&consumer, 1)->settings;
+    cr_expect_eq(settings->backoff_policy->max_attempts, 100);
+    cr_expect_eq(settings->backoff_policy->customized_backoff->next[0]->seconds, 9);
+    cr_expect_str_eq(settings->subscription->group->name, "g");
+
+    row.group.max_receive_tps = 5;
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&r, 100);
+    cr_expect_eq(consumer.frame_count, 2, "clients do not know this setting");
+    cr_expect_eq(producer.frame_count, 1);
+    compute_fixture_close(&r);
+}
+
 Test(grpc_session, young_user, .init = open_fixture)
 {
     const struct caller young = { .access_key = "NEW", .secret_key = "S", .client_id = "n" };

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/loss/core_loss.h"
 #include "compute/shard/core/ops/core_read.h"
@@ -162,6 +163,8 @@ static void cut_queue(struct shard_core *core, struct purge_pass *pass,
         if (pass->kind != PURGE_PLAN)
             core_loss_remove(
                 core, group, pass->kind == PURGE_ORDER ? LOSS_PURGE : LOSS_RETENTION, offset);
+        if (pass->kind == PURGE_ORDER && offset > queue->min_offset)
+            core_use_on_purge(core, group, offset);
     }
     pass->counts.removed_count += offset - queue->min_offset;
     pass->counts.newer_count += queue->next_offset - offset;

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/ops/core_interest.h"
@@ -411,4 +412,35 @@ void core_use_park(struct shard_core *core, const struct shard_pull *op, bool is
     ASSERT(use != NULL); /* the pull's step has begun it, and it lasts while a pull is parked */
     use->parked_count = is_parked ? use->parked_count + 1 : use->parked_count - 1;
     use_renew(core, use);
+}
+
+/* ---- outdated caches ------------------------------------------------------------------------- */
+
+void core_use_on_purge(struct shard_core *core, const struct consumption *group, uint64_t end)
+{
+    struct core_use *use =
+        core_use_find(core, group->group, group->queue->topic, group->queue->queue);
+
+    if (use != NULL)
+        use->purged_end = end;
+}
+
+/* Messages that have merely expired stay in a cache, because the application can still use them. */
+enum status core_ask_cache_check(struct shard_core *core, struct ask_work *work)
+{
+    struct reader in = { work->request };
+    struct member_cache cache;
+    enum status status;
+
+    while ((status = member_cache_next(&in, &cache)) == STATUS_OK) {
+        const struct core_use *use = core_use_find(core, cache.group, cache.topic, cache.queue);
+        const struct consumption *group = use == NULL ? NULL : position_of(core, use->key);
+
+        if (group == NULL ||
+            ((group->marks & RECORD_MARK_RESET) == 0 && cache.offset >= use->purged_end))
+            continue;
+        cache.offset = u64_max(consumption_committed(group), group->queue->min_offset);
+        member_cache_encode(core_ask_answer(work, MEMBER_CACHE_BYTES), &cache);
+    }
+    return status == STATUS_END ? STATUS_OK : status;
 }

@@ -10,7 +10,8 @@
  *
  * A reset sets the mark RECORD_MARK_RESET, because running consumers do not know of it yet and
  * would commit their old offsets. It stands until the group reads from the new position, with
- * nothing left in a consumer's cache from before. A paused group does not read. */
+ * nothing left in a consumer's cache from before. A paused group does not read. A consumer that is
+ * stuck makes no pull, so its gateway finds the reset with ASK_CACHE_CHECK. */
 #pragma once
 
 #include "base/hash.h"
@@ -34,6 +35,7 @@ struct core_use {
      * repeats its old commit until it gets a new message, so lower commits are dropped. */
     uint64_t floor_offset;
     uint64_t commit_end; /* 1 + the position of the block with the last commit; 0: none */
+    uint64_t purged_end; /* an operator has purged the messages below it during this use */
 
     /* private */
     struct core_use *prev, *next; /* by until_ms */
@@ -81,3 +83,5 @@ void core_use_pass_filtered(struct shard_core *core, const struct core_use *use)
 void core_use_park(struct shard_core *core, const struct shard_pull *op, bool is_parked);
 /* Somebody other than its classic consumers has just written this position of a group. */
 void core_use_on_moved(struct shard_core *core, const struct record_offset *moved, bool is_reset);
+/* An operator purges the messages of the position's queue below `end`. */
+void core_use_on_purge(struct shard_core *core, const struct consumption *group, uint64_t end);

@@ -3,6 +3,7 @@
  * scenario of each bug gives another result with it. */
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/tests/classic_harness.h"
+#include "net/proto/purge.h"
 
 static void reset_to(struct classic *test, enum group_to to)
 {
@@ -136,6 +137,58 @@ Test(core_use, a_reset_wins_over_a_commit)
     cr_expect_eq(position_after_a_stale_commit(NULL), 0);
     if (BUG_COMPILED)
         cr_expect_eq(position_after_a_stale_commit("commit_overrides_reset"), 4);
+}
+
+/* Returns where a consumer that has cached the messages from `offset` on should continue, or
+ * UINT64_MAX if its cache is still valid. */
+static uint64_t check_cache(struct classic *test, uint64_t offset)
+{
+    struct member_cache cache = { .group = GROUP, .topic = TOPIC, .offset = offset };
+    uint8_t request[MEMBER_CACHE_BYTES];
+    struct writer out = writer_make(request, sizeof(request));
+    struct reader in;
+
+    member_cache_encode(&out, &cache);
+    cr_assert_eq(
+        harness_ask(&test->harness, ASK_CACHE_CHECK, writer_slice(&out), &in.rest), STATUS_OK);
+    return member_cache_next(&in, &cache) == STATUS_OK ? cache.offset : UINT64_MAX;
+}
+
+Test(core_use, a_cache_is_outdated_until_the_group_follows_a_reset)
+{
+    struct classic test;
+    struct bytes answer;
+
+    (void)classic_begin(&test);
+    classic_fill(&test, "abcd");
+    cr_expect_eq(check_cache(&test, 1), UINT64_MAX);
+    cr_expect(classic_commit(&test, TOPIC, 1));
+    cr_expect_eq(check_cache(&test, 1), UINT64_MAX);
+    reset_to(&test, GROUP_TO_LATEST);
+    classic_fail_over(&test);
+    cr_expect_eq(check_cache(&test, 1), 4);
+    (void)classic_pull(&test, TOPIC, 4);
+    cr_expect_eq(check_cache(&test, 4), UINT64_MAX);
+    cr_expect_eq(harness_ask(&test.harness, ASK_CACHE_CHECK, BYTES_LITERAL("short"), &answer),
+        STATUS_INVALID);
+    classic_end(&test);
+}
+
+Test(core_use, a_purge_outdates_only_the_caches_with_purged_messages)
+{
+    const struct purge_request purge = { .topic = TOPIC, .before_ms = UINT64_MAX / 2 };
+    struct classic test;
+    struct bytes answer;
+
+    (void)classic_begin(&test);
+    classic_fill(&test, "abcd");
+    cr_expect(classic_commit(&test, TOPIC, 1));
+    cr_assert_eq(
+        harness_ask(&test.harness, ASK_TOPIC_PURGE, bytes_make(&purge, sizeof(purge)), &answer),
+        STATUS_OK);
+    cr_expect_eq(check_cache(&test, 1), 4);
+    cr_expect_eq(check_cache(&test, 4), UINT64_MAX);
+    classic_end(&test);
 }
 
 Test(core_use, a_reset_turns_pulls_back_until_one_follows_it)
