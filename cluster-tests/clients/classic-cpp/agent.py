@@ -9,10 +9,12 @@ import json
 import os
 import sys
 import threading
+import time
 
 from rocketmq.client import Message, Producer, PushConsumer, RecvMessage, SendStatus
 from rocketmq.ffi import MessageModel, dll
 
+CONNECT_SECONDS = 0.5
 PROPERTIES = ("TAGS", "KEYS", "RETRY_TOPIC", "number", "city", "failures")
 CONSUMED, FAILED = 0, 1
 clients, output_lock = {}, threading.Lock()
@@ -78,6 +80,17 @@ def message_of(draft):
     return message
 
 
+def send_orderly(producer, draft):
+    """The library's own retry may use another queue. But its first send fails at once if its heartbeat is just opening the connection."""
+    if not getattr(producer, "has_sent", False):
+        producer.has_sent = True
+        try:
+            return producer.send_orderly(message_of(draft), draft["selector"], retry_times=0)
+        except Exception:
+            time.sleep(CONNECT_SECONDS)
+    return producer.send_orderly(message_of(draft), draft["selector"], retry_times=0)
+
+
 def send_one(producer, kind, draft):
     try:
         if kind == "oneway":
@@ -86,7 +99,7 @@ def send_one(producer, kind, draft):
         if draft.get("selector") is None:
             result = producer.send_sync(message_of(draft))
         else:
-            result = producer.send_orderly(message_of(draft), draft["selector"], retry_times=0)  # A retry may use another queue.
+            result = send_orderly(producer, draft)
     except Exception as error:
         return {"error": repr(error)}
     return {"id": result.msg_id, "offset": result.offset} if result.status == SendStatus.OK else {"error": result.status.name}

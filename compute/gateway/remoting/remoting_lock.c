@@ -10,7 +10,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/message/remoting_json.h"
 #include "compute/gateway/remoting/remoting_heartbeat.h"
-#include "compute/gateway/remoting/remoting_outdated.h"
+#include "compute/gateway/remoting/admin/remoting_outdated.h"
 #include "compute/router/ask_all.h"
 
 #define NS_PER_MS  UINT64_C(1000000)

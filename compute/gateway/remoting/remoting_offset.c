@@ -6,7 +6,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
-#include "compute/gateway/remoting/remoting_outdated.h"
+#include "compute/gateway/remoting/admin/remoting_outdated.h"
 
 #define ANY_USE  (ACCESS_PUB | ACCESS_SUB | ACCESS_GET)
 #define ANY_READ (ACCESS_SUB | ACCESS_GET)

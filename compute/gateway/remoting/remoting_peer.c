@@ -13,7 +13,7 @@
 #include "base/text.h"
 #include "compute/gateway/remoting/buffer/remoting_buffer.h"
 #include "compute/gateway/remoting/remoting_client.h"
-#include "compute/gateway/remoting/remoting_outdated.h"
+#include "compute/gateway/remoting/remoting_trail.h"
 #include "compute/quota/metering.h"
 #include "net/address.h"
 
@@ -490,8 +490,8 @@ static void on_close(UNUSED struct conn *conn, UNUSED enum status reason, void *
     remoting_op_hurry_all(peer);
     calls_fail(peer);
     remoting_client_on_close(peer, is_by_client);
-    remoting_outdated_on_close(peer);
     remoting_trail_on_close(peer);
+    mem_free(remoting->env->mem, peer->welcomed_groups);
     input_resize(peer, 0);
     while (peer->output != NULL)
         output_free_first(peer);

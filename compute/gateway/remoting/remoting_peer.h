@@ -26,6 +26,7 @@ struct remoting {
     struct remoting_buffers *buffers;
     struct remoting_checks *checks;
     struct remoting_forward *forward;
+    struct remoting_outdated *outdated; /* the checks that still gather queues; it may be empty */
 
     /* private */
     uint32_t op_count, task_count;
@@ -71,11 +72,12 @@ struct remoting_peer {
     uint32_t serial;                /* of the last message that it sent */
     struct remoting_client *client; /* what its heartbeats say; NULL: it has sent none */
     struct remoting_trail *trails;  /* see remoting_trail.h */
-    struct remoting_outdated *outdated; /* see remoting_outdated.h; NULL: no check is gathered */
     uint64_t requester;             /* see remoting_forward_note_requester(); 0: none */
     struct remoting_buffer *buffer; /* see remoting_buffer.h; NULL: no send waits */
     uint64_t attended_until_ns;     /* see remoting_buffer_go.c */
-    bool is_slowed;                 /* that buffer is full, so reading pauses */
+    uint64_t *welcomed_groups;      /* owned; see remoting_check.c */
+    uint32_t welcomed_count;
+    bool is_slowed; /* that buffer is full, so reading pauses */
     struct remoting_peer *prev, *next;
 
     /* private to remoting_op.c */

@@ -12,7 +12,7 @@
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
 #include "compute/gateway/remoting/remoting_origin.h"
-#include "compute/gateway/remoting/remoting_outdated.h"
+#include "compute/gateway/remoting/admin/remoting_outdated.h"
 #include "compute/gateway/remoting/remoting_route.h"
 #include "compute/quota/metering.h"
 

@@ -25,9 +25,9 @@ static enum status read_answer(uint16_t verb, struct bytes answer, struct arena 
         return STATUS_OK;
     }
     while (verb != ASK_LOCK_TAKE && verb != ASK_LOCK_RELEASE && reader_left(&in) > 0)
-        TRY(verb == ASK_LOCK_LIST ? member_lock_line_next(&in, &lock)
+        TRY(verb == ASK_LOCK_LIST     ? member_lock_line_next(&in, &lock)
             : verb == ASK_CACHE_CHECK ? member_cache_next(&in, &cache)
-                                  : member_news_next(&in, &news));
+                                      : member_news_next(&in, &news));
     return STATUS_OK;
 }
 

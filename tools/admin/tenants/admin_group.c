@@ -76,6 +76,28 @@ static int create(struct admin *admin, const struct admin_args *args, struct jso
     return ADMIN_DONE;
 }
 
+static bool is_push(const struct json_value *member)
+{
+    return strcmp(json_get_text(member, "type", ""), "push") == 0;
+}
+
+static void advise_restart(struct admin *admin, const struct meta_group *group)
+{
+    struct json_value *object = json_make_object();
+    char names[ADMIN_GROUP_NAMES_BYTES];
+    struct admin_group_query query;
+
+    admin_advise(admin, "note: restart the group's push consumers; they choose between ordered and "
+                        "concurrent work when they start");
+    admin_group_query_init(&query, admin->service, group);
+    if (admin_group_members_grpc(&query, object) != ADMIN_DONE)
+        admin_warn(admin);
+    if (admin_group_members_name(object, is_push, names))
+        admin_advise(admin, "note: these consumers need that restart: %s", names);
+    arena_deinit(&query.arena);
+    json_release(object);
+}
+
 static int update(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     const struct meta_row *cluster =
@@ -98,9 +120,7 @@ static int update(struct admin *admin, const struct admin_args *args, struct jso
     if (is_reordered || admin_args_has(args, "retry"))
         advise_on_retry(admin, &command.row.group);
     if (is_reordered)
-        admin_advise(admin,
-            "note: restart the group's push consumers; they choose between ordered and "
-            "concurrent work when they start");
+        advise_restart(admin, &command.row.group);
     return ADMIN_DONE;
 }
 

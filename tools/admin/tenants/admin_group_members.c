@@ -2,6 +2,7 @@
  * members and their queue locks, whichever nodes the clients are connected to. */
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "net/proto/layout.h"
 #include "net/proto/member.h"
 #include "tools/admin/cluster/cluster_json.h"
@@ -9,6 +10,8 @@
 #include "tools/admin/tenants/list_figures.h"
 
 #define MEMBERS_CALL_MS 3000u
+#define NAMED_MAX       4u
+#define NAMED_ID_BYTES  80u
 
 static struct json_value *subscription_json(struct bytes topic, bool is_sql, struct bytes filter)
 {
@@ -214,4 +217,30 @@ int admin_group_members_locks(struct admin_group_query *query, struct json_value
     int code = admin_ask_report(query->meta->admin, &request, &asked, STATUS_OK, query->what);
     admin_ask_free(query->meta, &asked);
     return code;
+}
+
+/* ---- names in advice ------------------------------------------------------------------------- */
+
+bool admin_group_members_name(const struct json_value *object,
+    bool (*is_meant)(const struct json_value *member), char out[ADMIN_GROUP_NAMES_BYTES])
+{
+    const struct json_value *members = json_get(object, "members");
+    size_t count = 0, used = 0;
+
+    out[0] = 0;
+    for (size_t i = 0; i < json_count(members); i++) {
+        if (!is_meant(json_at(members, i)) || ++count > NAMED_MAX)
+            continue;
+        (void)text_format(out + used, ADMIN_GROUP_NAMES_BYTES - used, "%s%.*s",
+            count == 1 ? "" : ", ", (int)NAMED_ID_BYTES,
+            json_get_text(json_at(members, i), "clientId", "?"));
+        for (; out[used] != 0; used++) { /* a client chose these bytes */
+            if (out[used] < ' ' || out[used] > '~')
+                out[used] = '?';
+        }
+    }
+    if (count > NAMED_MAX)
+        (void)text_format(
+            out + used, ADMIN_GROUP_NAMES_BYTES - used, " and %zu more", count - NAMED_MAX);
+    return count > 0;
 }

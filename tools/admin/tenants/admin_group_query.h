@@ -49,6 +49,11 @@ int admin_group_members_grpc(struct admin_group_query *query, struct json_value 
 int admin_group_members_classic(struct admin_group_query *query, struct json_value *object);
 /* Puts the classic members' queue locks into "locks". */
 int admin_group_members_locks(struct admin_group_query *query, struct json_value *object);
+/* Writes the ids of the first few members in `object` that `is_meant`, and how many more there are.
+ * Returns false if there is none. */
+#define ADMIN_GROUP_NAMES_BYTES 400u
+bool admin_group_members_name(const struct json_value *object,
+    bool (*is_meant)(const struct json_value *member), char out[ADMIN_GROUP_NAMES_BYTES]);
 
 /* admin_group_queues.c */
 /* Puts which consumers hold which queue into "assignments". `object` has the topics, the members

@@ -156,23 +156,25 @@ static int order(struct admin_group_query *query, const char *name, const struct
     return code;
 }
 
+static bool is_broadcasting(const struct json_value *member)
+{
+    return json_get_bool(member, "broadcasting", false);
+}
+
 static void advise_if_broadcasting(struct admin_group_query *query)
 {
-    struct json_value *object = json_make_object(), *members = json_make_array();
-    bool has_broadcaster = false;
+    struct json_value *object = json_make_object();
+    char names[ADMIN_GROUP_NAMES_BYTES];
 
-    json_put(object, "members", members);
-    if (admin_group_members_classic(query, object) == ADMIN_DONE) {
-        for (size_t i = 0; i < json_count(members); i++)
-            has_broadcaster |= json_get_bool(json_at(members, i), "broadcasting", false);
-    }
-    admin_warn(query->meta->admin);
-    if (has_broadcaster)
+    json_put(object, "members", json_make_array());
+    if (admin_group_members_classic(query, object) != ADMIN_DONE)
+        admin_warn(query->meta->admin);
+    if (admin_group_members_name(object, is_broadcasting, names))
         admin_advise(query->meta->admin,
-            "warning: %s has broadcasting consumers. They keep their own offsets, so this "
+            "warning: %s has broadcasting consumers: %s. They keep their own offsets, so this "
             "command does not move them, and the group's lag says nothing about them. "
             "`mqadmin resetOffsetByTime` can move them.",
-            query->what);
+            query->what, names);
     json_release(object);
 }
 

@@ -9,9 +9,9 @@
 #define PARKED_MS      150u /* without faults, a pull has reached its shard after this time */
 #define AIM_MS_MIN     50u
 #define AIM_MS_MAX     1000u
-#define HOLD_MS 300u
-#define HOLDS_MAX 12u /* confirmed commits, after which the consumer must have been told */
-#define RESET_REQUEST 220
+#define HOLD_MS        300u
+#define HOLDS_MAX      12u /* confirmed commits, after which the consumer must have been told */
+#define RESET_REQUEST  220
 
 enum action { COMMIT, QUERY, RESET, PULL, POLL, PARK, HOLD };
 
@@ -83,7 +83,9 @@ static void on_answer(struct sim_classic_link *link, const struct sim_classic_ca
             step->promise, code, step->code, reset->group_number);
         return;
     }
-    if (step->action == HOLD && ++reset->hold_count > HOLDS_MAX)
+    /* During faults, a shard may confirm such a commit while it cannot answer the check. */
+    bool is_calm = link->ledger->world->options.faults == 0 || link->ledger->is_draining;
+    if (step->action == HOLD && is_calm && ++reset->hold_count > HOLDS_MAX)
         sim_classic_ledger_fail(link->ledger,
             "a stuck consumer is not told of a reset (group stuck%u)", reset->group_number);
     link->ledger->deeds[SIM_CLASSIC_RESETS] += step->action == RESET;
@@ -217,7 +219,8 @@ static void on_stuck_request(struct sim_classic_link *link, const struct classic
     char group[24], named[256], table[128];
 
     name_group(reset, group);
-    if (request->code != RESET_REQUEST || strcmp(classic_field(request, "group", named), group) != 0)
+    if (request->code != RESET_REQUEST ||
+        strcmp(classic_field(request, "group", named), group) != 0)
         return;
     (void)text_format(table, sizeof(table), "\"queueId\":%u,\"topic\":\"%s\"}:%" PRIu64 "}}",
         reset->queue, link->ledger->topic, reset->end);

@@ -11,10 +11,10 @@ struct sim_classic_reset {
     struct sim_classic_link link;
     uint32_t group_number, queue, step, call_count;
     bool is_stuck, has_failed;
-    uint32_t hold_count; /* commits of the stuck consumer since the reset */
+    uint32_t hold_count;  /* commits of the stuck consumer since the reset */
     uint64_t target, end; /* the reset moves the group from `end` back to `target` */
     uint64_t step_ms;
 };
 
-void sim_classic_reset_start(
-    struct sim_classic_reset *reset, struct sim_classic_ledger *ledger, uint32_t number, bool is_stuck);
+void sim_classic_reset_start(struct sim_classic_reset *reset, struct sim_classic_ledger *ledger,
+    uint32_t number, bool is_stuck);

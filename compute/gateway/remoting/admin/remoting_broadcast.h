@@ -2,7 +2,9 @@
  * files and never ask for the group's, so each one is sent the new offsets with request 220. */
 #pragma once
 
-#include "compute/gateway/remoting/remoting_outdated.h"
+#include "compute/gateway/remoting/remoting_op.h"
+
+#define REMOTING_RESET_CLIENT_CODE 220 /* one-way */
 
 /* Ends a request 222 whose reset the shards have made. `table` is the body of its answer, and must
  * live as long as the op. The op is refused if a running consumer cannot follow the reset. None

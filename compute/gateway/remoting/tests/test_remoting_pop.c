@@ -91,8 +91,10 @@ static int64_t pop_with_clock(int64_t lead_ms)
     char born[24], checkpoint[128];
 
     (void)text_format(born, sizeof(born), "%lld", (long long)born_ms);
-    request.fields[2] = "bornTime";
-    request.fields[3] = born;
+    request.fields[0] = "bornTime";
+    request.fields[1] = born;
+    request.fields[2] = "consumerGroup";
+    request.fields[3] = "g";
     checkpoint_of(request, checkpoint);
     cr_expect_eq(end_delivery(200051, checkpoint), 0, "%s", classic.heard.remark);
     return strtoll(strchr(checkpoint, ' '), NULL, 10) - born_ms;

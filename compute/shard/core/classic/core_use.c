@@ -425,7 +425,8 @@ void core_use_on_purge(struct shard_core *core, const struct consumption *group,
         use->purged_end = end;
 }
 
-/* Messages that have merely expired stay in a cache, because the application can still use them. */
+/* Messages that have merely expired stay in a cache, because the application can still use them.
+ * C++ can end a reset by a pull at the new position, while it still holds older messages. */
 enum status core_ask_cache_check(struct shard_core *core, struct ask_work *work)
 {
     struct reader in = { work->request };
@@ -436,8 +437,8 @@ enum status core_ask_cache_check(struct shard_core *core, struct ask_work *work)
         const struct core_use *use = core_use_find(core, cache.group, cache.topic, cache.queue);
         const struct consumption *group = use == NULL ? NULL : position_of(core, use->key);
 
-        if (group == NULL ||
-            ((group->marks & RECORD_MARK_RESET) == 0 && cache.offset >= use->purged_end))
+        if (group == NULL || ((group->marks & RECORD_MARK_RESET) == 0 &&
+                                 cache.offset >= u64_max(use->purged_end, use->floor_offset)))
             continue;
         cache.offset = u64_max(consumption_committed(group), group->queue->min_offset);
         member_cache_encode(core_ask_answer(work, MEMBER_CACHE_BYTES), &cache);

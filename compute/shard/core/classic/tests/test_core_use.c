@@ -169,6 +169,7 @@ Test(core_use, a_cache_is_outdated_until_the_group_follows_a_reset)
     cr_expect_eq(check_cache(&test, 1), 4);
     (void)classic_pull(&test, TOPIC, 4);
     cr_expect_eq(check_cache(&test, 4), UINT64_MAX);
+    cr_expect_eq(check_cache(&test, 1), 4, "it has followed, but has kept the skipped messages");
     cr_expect_eq(harness_ask(&test.harness, ASK_CACHE_CHECK, BYTES_LITERAL("short"), &answer),
         STATUS_INVALID);
     classic_end(&test);
@@ -176,13 +177,15 @@ Test(core_use, a_cache_is_outdated_until_the_group_follows_a_reset)
 
 Test(core_use, a_purge_outdates_only_the_caches_with_purged_messages)
 {
-    const struct purge_request purge = { .topic = TOPIC, .before_ms = UINT64_MAX / 2 };
     struct classic test;
     struct bytes answer;
 
     (void)classic_begin(&test);
+    test.format = FORMAT_LOSSES;
     classic_fill(&test, "abcd");
     cr_expect(classic_commit(&test, TOPIC, 1));
+    classic_wait(&test, 10);
+    const struct purge_request purge = { .topic = TOPIC, .before_ms = test.harness.now_ms };
     cr_assert_eq(
         harness_ask(&test.harness, ASK_TOPIC_PURGE, bytes_make(&purge, sizeof(purge)), &answer),
         STATUS_OK);

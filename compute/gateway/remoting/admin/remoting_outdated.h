@@ -9,8 +9,5 @@
 
 #include "compute/gateway/remoting/remoting_trail.h"
 
-#define REMOTING_RESET_CLIENT_CODE 220 /* one-way */
-
 /* The connection has shown that it holds the queue. `use` may be NULL. */
 void remoting_outdated_check(struct remoting_peer *peer, struct remoting_queue_use *use);
-void remoting_outdated_on_close(struct remoting_peer *peer);

@@ -1,6 +1,6 @@
 /* See remoting_outdated.h. A check that fails is not retried, because the next commit begins
  * another one. */
-#include "compute/gateway/remoting/remoting_outdated.h"
+#include "compute/gateway/remoting/admin/remoting_outdated.h"
 
 #include <stdlib.h>
 
@@ -8,6 +8,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "compute/gateway/remoting/admin/remoting_admin.h"
+#include "compute/gateway/remoting/admin/remoting_broadcast.h"
 #include "compute/router/ask_all.h"
 #include "net/proto/member.h"
 
@@ -27,12 +28,12 @@ struct suspect {
 /* The check of some queues of one connection. */
 struct remoting_outdated {
     struct remoting *remoting;
-    struct remoting_peer *gathering; /* NULL: it takes no further queues */
     uint64_t peer_id;
     struct instance_id instance;
     struct env_timer timer;
     struct suspect *suspects;
     uint32_t count, open_count;
+    struct remoting_outdated *prev, *next; /* while it gathers queues */
 };
 
 /* The question to one shard. */
@@ -215,19 +216,12 @@ static void ask_shard(struct remoting_outdated *check, uint32_t first, uint32_t 
     ask_all_submit(check->remoting->broker->asker, &part->ask);
 }
 
-static void stop_gathering(struct remoting_outdated *check)
-{
-    if (check->gathering != NULL)
-        check->gathering->outdated = NULL;
-    check->gathering = NULL;
-}
-
 static void on_gathered(struct env_timer *timer)
 {
     struct remoting_outdated *check = CONTAINER_OF(timer, struct remoting_outdated, timer);
 
     ASSERT(check->count > 0);
-    stop_gathering(check);
+    DL_DELETE(check->remoting->outdated, check);
     qsort(check->suspects, check->count, sizeof(*check->suspects), by_shard);
     for (uint32_t first = 0, end = 0; first < check->count; first = end) {
         while (end < check->count && check->suspects[end].shard == check->suspects[first].shard)
@@ -241,13 +235,14 @@ static void on_gathered(struct env_timer *timer)
 static void add(struct remoting_peer *peer, struct suspect suspect)
 {
     struct remoting *remoting = peer->remoting;
-    struct remoting_outdated *check = peer->outdated;
+    struct remoting_outdated *check = remoting->outdated;
 
+    while (check != NULL && (check->peer_id != peer->id || check->count == CACHES_MAX))
+        check = check->next;
     if (check == NULL) {
-        check = peer->outdated =
-            (struct remoting_outdated *)mem_alloc(remoting->env->mem, sizeof(*check));
+        check = (struct remoting_outdated *)mem_alloc(remoting->env->mem, sizeof(*check));
         check->remoting = remoting;
-        check->gathering = peer;
+        DL_PREPEND(remoting->outdated, check);
         check->peer_id = peer->id;
         check->instance = peer->grant.instance;
         remoting_task_begin(remoting);
@@ -257,8 +252,6 @@ static void add(struct remoting_peer *peer, struct suspect suspect)
         check->suspects = (struct suspect *)mem_realloc(
             mem_of(check), check->suspects, u32_max(1, 2 * check->count) * sizeof(suspect));
     check->suspects[check->count++] = suspect;
-    if (check->count == CACHES_MAX)
-        stop_gathering(check);
 }
 
 void remoting_outdated_check(struct remoting_peer *peer, struct remoting_queue_use *use)
@@ -276,15 +269,4 @@ void remoting_outdated_check(struct remoting_peer *peer, struct remoting_queue_u
         broker_has_format(broker, FORMAT_LOSSES))
         add(peer, (struct suspect){ { use->group, use->topic, use->queue, use->cache.from },
                       view_topic_shard(topic, instance, use->queue), false });
-}
-
-void remoting_outdated_on_close(struct remoting_peer *peer)
-{
-    struct remoting_outdated *check = peer->outdated;
-
-    if (check == NULL)
-        return;
-    stop_gathering(check);
-    env_timer_stop(peer->remoting->env, &check->timer);
-    finish(check);
 }
