@@ -396,6 +396,7 @@ static struct shard_limits owned_limits(
         .transaction_check_ms = options->config->transaction_check_ms,
         .transaction_check_count = (uint32_t)options->config->transaction_check_count,
         .transaction_open_max = (uint32_t)options->config->transaction_limit,
+        .transaction_parked_max = (uint32_t)options->config->transaction_parked_limit,
         .checkpoint_bytes = options->config->checkpoint_bytes /
                             (cluster_view_is_elastic(options->view) ? ELASTIC_CHECKPOINTS : 1),
         .index_entries = options->config->index_entries,

@@ -49,6 +49,7 @@ static void one_record(struct check *check)
  */
 
 struct dead_value {
+    uint64_t done_us; /* when its acknowledgement was confirmed */
     check_ref dead; /* the first time it was seen there; NULL: it is not there */
     uint32_t places;
     uint32_t attempt_max;   /* that a client got */
@@ -159,6 +160,8 @@ static void look(const struct check *check, check_ref group, check_ref send, str
                 continue;
             out->is_done |= answer->outcome == HISTORY_OK &&
                             is_in_time(found, &check->answers.at[from], k - from + 1);
+            if (answer->outcome == HISTORY_OK)
+                out->done_us = u64_max(out->done_us, answer->completed_us);
             out->is_done_perhaps |=
                 answer->outcome == HISTORY_INFO ||
                 (answer->outcome == HISTORY_OK &&
@@ -178,6 +181,14 @@ static bool is_promised(const struct check *check, check_ref send, uint64_t unti
     return is_ok;
 }
 
+/* A delivery that is open when the log is trimmed becomes a dead letter. After an outage, the
+ * retention runs twice as fast. */
+static bool may_have_aged(const struct check *check, check_ref send, uint64_t time_us)
+{
+    return check->history->retention_us != 0 &&
+           time_us >= send->invoked_us + check->history->retention_us / 2;
+}
+
 static void judge_value(struct check *check, check_ref group, check_ref send)
 {
     struct dead_value found = { .dead = NULL };
@@ -195,10 +206,12 @@ static void judge_value(struct check *check, check_ref group, check_ref send)
     if (found.places > 1)
         check_breach(check, 12, "value %llu is dead in group %s at %u places", U64(send->value),
             name, found.places);
-    if (found.places > 0 && found.is_done && !found.is_given_up)
+    if (found.places > 0 && found.is_done && !found.is_given_up &&
+        !may_have_aged(check, send, found.done_us))
         check_breach(check, 12, "value %llu was done in group %s and is dead there too",
             U64(send->value), name);
-    if (found.places > 0 && attempts < group->max && !found.is_given_up && !may_be_more)
+    if (found.places > 0 && attempts < group->max && !found.is_given_up && !may_be_more &&
+        !may_have_aged(check, send, found.dead != NULL ? found.dead->completed_us : UINT64_MAX))
         check_breach(check, 12, "value %llu is dead in group %s after attempt %u of %u",
             U64(send->value), name, attempts, group->max);
     if ((found.dead != NULL && found.last_asked_us > found.dead->completed_us) ||

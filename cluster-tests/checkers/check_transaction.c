@@ -1,7 +1,8 @@
 /* C10: transactions, one for each value. Its message is seen only after somebody has asked for the
  * commit, and at one place. It has one outcome. It is rolled back only if somebody asked for that,
- * or if all its checks came to a producer. Checks keep their distance, and come for none that was
- * refused. Where a group was drained none is left open.
+ * or if all its checks came to a producer and it may have expired. Checks keep their distance until
+ * it is parked, after which each new producer is asked. They come for none that was refused. Where
+ * a group was drained none is left open.
  *
  * A check goes to another client than the sender only after the sender was gone for one interval.
  * A check may be long on its way, so the time of its decision is not known. It is a breach only if
@@ -106,7 +107,12 @@ static void take_check(struct check *check, struct transaction *t, check_ref ask
 {
     uint64_t after_ms = t->half->hidden_ms + t->check_count++ * t->half->interval_ms;
     uint64_t earliest_us = t->half->invoked_us + after_ms * 10 * PACE_PERCENT;
+    bool may_be_parked = t->half->max > 0 && t->check_count > t->half->max;
 
+    if (may_be_parked) /* that happens one interval after the last check */
+        earliest_us =
+            t->half->invoked_us +
+            (t->half->hidden_ms + t->half->max * t->half->interval_ms) * 10 * PACE_PERCENT;
     if (asked->invoked_us + check->history->slack_us < earliest_us)
         check_breach(check, 10, "check %u of value %llu came %llu ms after its send, not %llu",
             t->check_count, U64(asked->value),
@@ -164,7 +170,8 @@ static void judge(struct check *check, const struct transaction *t)
 
     if (is_committed && is_rolled_back)
         check_breach(check, 10, "value %llu was committed and rolled back", U64(value));
-    if (t->no_commit != NULL && t->rollback_us > t->no_commit->completed_us && !has_all_checks)
+    if (t->no_commit != NULL && t->rollback_us > t->no_commit->completed_us &&
+        (!has_all_checks || check->history->keeps_parked))
         check_breach(check, 10,
             "value %llu was rolled back, though nobody asked for that and %u of %u checks came",
             U64(value), t->check_count, t->half->max);

@@ -121,7 +121,9 @@ struct history {
         overdue_us; /* of C11: a message that is seen so late may be out of order; 0: all may */
     /* Of C14: in this period every shard served, and every node reached it. Zeroed: not known. */
     uint64_t calm_from_us, calm_until_us;
+    uint64_t retention_us; /* of C12; 0: no message expires */
     bool is_log_trimmed; /* what expired is gone from the log: an attempt nobody saw has no proof */
+    bool keeps_parked;   /* no transaction is rolled back or expires after its last check */
 };
 
 void history_init(struct history *history, struct mem *mem);

@@ -192,6 +192,7 @@ void sleep_gauges_add_totals(
             continue;
         metrics->timer_count += head.timer_count;
         metrics->transaction_open_count += head.half_count;
+        metrics->transaction_parked_count += head.parked_count;
         if (head.half_count > 0)
             metrics->transaction_oldest_s = u64_max(metrics->transaction_oldest_s,
                 (head.oldest_half_ms + slept_ms(&head, now_ms)) / 1000);

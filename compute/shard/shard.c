@@ -24,7 +24,7 @@
 #include "compute/shard/core/ops/core_send.h"
 #include "compute/shard/core/ops/core_timer.h"
 #include "compute/shard/core/state/timer_fold.h"
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
 #define PULLS_MAX               65536u     /* that are parked, per shard */
@@ -270,6 +270,12 @@ static enum shard_waiter_state refusal_waits(struct shard_op *op, enum status st
     return WAITER_FINISHED;
 }
 
+static bool is_use(const struct shard_ask *op, enum status status)
+{
+    return !op->work->is_no_use && (ask_manner(op->verb) != ASK_POLL ||
+                                       (status != STATUS_NOT_FOUND && status != STATUS_NOT_OWNER));
+}
+
 void shard_op_step(struct shard_op *op)
 {
     struct shard *shard = op->shard;
@@ -278,9 +284,7 @@ void shard_op_step(struct shard_op *op)
     shard->core.stall.is_skipping = shard->core.stall.end != 0 && shard_fetch_is_skipping(op);
     enum status status = may_decide(shard) ? decide(shard, op) : STATUS_NOT_OWNER;
     shard->core.stall.is_skipping = false;
-    shard->is_used |= op->wait.kind != SHARD_OP_ASK ||
-                      ask_manner(((struct shard_ask *)op)->verb) != ASK_POLL ||
-                      (status != STATUS_NOT_FOUND && status != STATUS_NOT_OWNER);
+    shard->is_used |= op->wait.kind != SHARD_OP_ASK || is_use((struct shard_ask *)op, status);
     if (BUG(shard->env, head_released_on_info_ack) && op->wait.kind == SHARD_OP_ACK)
         is_early = true;
     if ((op->wait.kind == SHARD_OP_OFFSET_SET || op->wait.kind == SHARD_OP_ASK) &&

@@ -4,12 +4,24 @@
 #include "compute/shard/shard_sleep.h"
 
 #include "compute/shard/core/admin/core_gauges.h"
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/shard_private.h"
 
 /* Each time awake leaves a segment until retention takes it. */
 #define SEGMENTS_MAX 1024u
 #define RENEWED_STEP 64u
+
+/* Returns the cluster time at which the shard needs an owner for a timer or a parked
+ * transaction. */
+static uint64_t next_due_ms(struct shard *shard)
+{
+    uint64_t now_ms = shard_time_ms(shard), log_ms = shard_core_time_at(&shard->core, now_ms);
+    uint64_t expiry_ms = core_transaction_expiry_ms(&shard->core);
+
+    if (expiry_ms != UINT64_MAX)
+        expiry_ms = now_ms + (expiry_ms - u64_min(expiry_ms, log_ms));
+    return u64_min(shard_timer_next_ms(shard), expiry_ms);
+}
 
 static bool has_waiters(const struct shard *shard)
 {
@@ -101,7 +113,7 @@ bool shard_sleep_is_idle(
     if (shard->sm.now != SHARD_SERVING || shard->core.pending_bytes > 0 ||
         shard->segments.count >= u64_min(SEGMENTS_MAX, shard->core.limits.age_segments_max) ||
         has_renewals(shard) || shard->core.state.members.count > 0 ||
-        shard_timer_next_ms(shard) <= shard_time_ms(shard) + 2 * SLEEP_DUE_LEAD_MS)
+        next_due_ms(shard) <= shard_time_ms(shard) + 2 * SLEEP_DUE_LEAD_MS)
         return false;
     if (!shard_retention_is_done(shard, &oldest_ms)) {
         shard_retention_look(shard);
@@ -128,7 +140,7 @@ bool shard_sleep_tell(struct shard *shard, struct meta_shard *out)
         return false;
     (void)shard_retention_is_done(shard, &sleep->oldest_ms); /* else it is woken for it */
     sleep->kept_ms = shard->core.kept_ms;
-    uint64_t due_ms = u64_min(shard_timer_next_ms(shard), shard_expiry_wake_ms(shard));
+    uint64_t due_ms = u64_min(next_due_ms(shard), shard_expiry_wake_ms(shard));
     sleep->due_ms = due_ms == UINT64_MAX ? 0 : u64_max(due_ms, 1);
     sleep->metered = shard->core.state.meter.block;
     out->gauges = bill_buffer_bytes(&shard->gauges);

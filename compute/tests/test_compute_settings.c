@@ -14,6 +14,7 @@ Test(compute_settings, reach_the_shards)
     fixture.config.pending_bytes = MIB(3);
     fixture.config.segment_bytes = MIB(5);
     fixture.config.transaction_limit = 17;
+    fixture.config.transaction_parked_limit = 19;
     fixture.config.index_entries = 19;
     fixture.config.search_run_terms = 31;
     fixture.config.search_summary_runs = 37;
@@ -26,6 +27,7 @@ Test(compute_settings, reach_the_shards)
     cr_expect_eq(limits->pending_bytes_max, MIB(3));
     cr_expect_eq(limits->segment_bytes_max, MIB(5));
     cr_expect_eq(limits->transaction_open_max, 17);
+    cr_expect_eq(limits->transaction_parked_max, 19);
     cr_expect_eq(limits->index_entries, 19);
     cr_expect_eq(limits->run_terms, 31);
     cr_expect_eq(limits->summary_runs, 37);

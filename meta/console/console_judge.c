@@ -121,6 +121,7 @@ static void judge_node(struct judge *judge, const struct health_node *node)
             "has unread messages that will expire. `tidectl cluster health` names their groups" },
         { HEALTH_LOSING, "",
             "has messages that expired unread. `tidectl cluster health` names their groups" },
+        { HEALTH_PARKED, "", "has parked transactions, which wait for a commit or a rollback" },
         /* A disk that is only nearly full is shown in the list of nodes instead. */
         { HEALTH_STORAGE_FULL, "", node->is_full ? "has a full disk" : NULL },
         { HEALTH_BUCKET_FAILING, "",

@@ -143,7 +143,12 @@ enum status fsm_group_note(struct fsm_call *call)
 
 enum status fsm_loss_note(struct fsm_call *call)
 {
-    return add_of_compute(call, EVENTS_GROUP_MESSAGES_LOST, "loss");
+    struct events_record record;
+    bool is_transaction = events_record_decode(call->command->payload, &record) == STATUS_OK &&
+                          record.type == EVENTS_TRANSACTION_EXPIRED;
+
+    return add_of_compute(
+        call, is_transaction ? EVENTS_TRANSACTION_EXPIRED : EVENTS_GROUP_MESSAGES_LOST, "loss");
 }
 
 enum status fsm_events_note(struct fsm_call *call)

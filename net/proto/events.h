@@ -37,7 +37,9 @@ enum events_ring {
  *   leader.changed    to: the term
  *   operator.joined   from: the id of its token; detail: its identity, 16 bytes
  *   token.created     for one compute node and a minute at most. detail: who made it, 16 bytes
- *   transaction.given_up   of a topic. to: how many; detail: the message id of one
+ *   transaction.given_up   of a topic. to: how many; detail: the message id of one; from: 1 if they
+ *                          were parked, and 0 if they were rolled back
+ *   transaction.expired    of a topic. to: how many; detail: the message id of one
  *   group.filters_differ   of a group. to: how many filters; detail: the topic
  *   group.messages_lost    of a group. to: how many; from: twice the enum loss_cause, and 1 more if
  *                          that number is an upper bound; detail: the topic
@@ -75,7 +77,8 @@ enum events_ring {
     X(30, BUCKET_ATTACHED, "bucket.attached", LASTING)                                             \
     X(31, BUCKET_DETACHING, "bucket.detaching", LASTING)                                           \
     X(32, BUCKET_DETACHED, "bucket.detached", LASTING)                                             \
-    X(33, GROUP_MESSAGES_LOST, "group.messages_lost", PASSING)
+    X(33, GROUP_MESSAGES_LOST, "group.messages_lost", PASSING)                                     \
+    X(34, TRANSACTION_EXPIRED, "transaction.expired", PASSING)
 
 enum events_type {
 #define EVENTS_ENUM(number, NAME, name, ring) EVENTS_##NAME = number,

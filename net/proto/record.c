@@ -148,9 +148,23 @@ static const struct codec half_codec = { .fields = { FIELD(half.number) } };
 static const struct codec rollback_codec = { .fields = { FIELD(time_ms), FIELD(half.topic),
                                                  FIELD(half.queue), FIELD(half.number),
                                                  FIELD(half.by) } };
+
+static uint8_t check_write(UNUSED struct writer *out, const struct record *record)
+{
+    return record->half.parks ? 2 : RECORD_VERSION;
+}
+
+static enum status check_read(UNUSED struct reader *in, uint8_t version, struct record *out)
+{
+    out->half.parks = version == 2;
+    return STATUS_OK;
+}
+
 static const struct codec check_codec = { .fields = { FIELD(time_ms), FIELD(half.topic),
                                               FIELD(half.queue), FIELD(half.number),
-                                              FIELD(half.check_at_ms), FIELD(half.check_count) } };
+                                              FIELD(half.check_at_ms), FIELD(half.check_count) },
+    .write = check_write,
+    .read = check_read };
 
 static bool meter_is_valid(const struct record *record)
 {

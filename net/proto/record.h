@@ -114,6 +114,7 @@
  *   ROLLBACK    time topic queue number by
  *   CHECK       time topic queue number check_at check_count
  *               The next check is due then, and so many have reached a producer.
+ *               Version 2 also parks the transaction.
  *   HALF        number, then a MESSAGE's body
  *               The half message of an open transaction again, before a trim takes its block.
  *   LITE        time kind topic queue group number name
@@ -517,6 +518,7 @@ struct record_half {
     uint64_t number;
     uint64_t check_at_ms;
     uint32_t check_count;
+    bool parks; /* of a CHECK */
 };
 
 /* With both, the group begins anew if the topic is its retries, and else it leaves that topic. */

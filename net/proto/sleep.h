@@ -34,6 +34,7 @@ struct sleep_idle {
 struct sleep_gauges {
     uint64_t time_ms; /* cluster time */
     uint64_t timer_count, half_count, oldest_half_ms;
+    uint64_t parked_count; /* from format 21 on; these transactions are not in `half_count` */
 };
 
 /* A topic that has waiting messages. */

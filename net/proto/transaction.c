@@ -66,25 +66,38 @@ enum status transaction_id_parse(struct bytes text, struct transaction_id *out)
     return STATUS_OK;
 }
 
+#define HAS_STAGE (1u << 31)
+
 void transaction_open_encode(struct writer *out, const struct transaction_open *open)
 {
     ASSERT(open->message_id.size_bytes <= TRANSACTION_MESSAGE_ID_BYTES);
     id_encode(out, &open->id);
     writer_u64_le(out, open->stored_ms);
     writer_u64_le(out, open->check_at_ms);
-    writer_u32_le(out, open->check_count);
+    writer_u32_le(out, open->check_count | (open->stage != TRANSACTION_OPEN ? HAS_STAGE : 0));
     writer_blob(out, open->message_id);
+    if (open->stage == TRANSACTION_OPEN)
+        return;
+    writer_u8(out, open->stage);
+    writer_u64_le(out, open->expires_ms);
 }
 
 enum status transaction_open_decode(struct reader *in, struct transaction_open *out)
 {
-    struct transaction_open open;
+    struct transaction_open open = { .stage = TRANSACTION_OPEN };
 
     TRY(id_decode(in, &open.id));
     TRY(reader_u64_le(in, &open.stored_ms));
     TRY(reader_u64_le(in, &open.check_at_ms));
     TRY(reader_u32_le(in, &open.check_count));
     TRY(reader_blob(in, TRANSACTION_MESSAGE_ID_BYTES, &open.message_id));
+    if ((open.check_count & HAS_STAGE) != 0) {
+        open.check_count &= ~HAS_STAGE;
+        TRY(reader_u8(in, &open.stage));
+        TRY(reader_u64_le(in, &open.expires_ms));
+        if (open.stage != TRANSACTION_PARKED && open.stage != TRANSACTION_EXPIRED)
+            return STATUS_INVALID;
+    }
     *out = open;
     return STATUS_OK;
 }
@@ -111,6 +124,33 @@ enum status transaction_end_decode(struct bytes request, struct transaction_end 
     end.is_commit = is_commit == 1;
     *out = end;
     return STATUS_OK;
+}
+
+void transaction_greeting_encode(struct writer *out, const struct transaction_greeting *greeting)
+{
+    writer_u64_le(out, greeting->topic.value);
+    writer_u32_le(out, greeting->count_max);
+    writer_u64_le(out, greeting->client);
+    writer_u64_le(out, greeting->group);
+    writer_u8(out, greeting->is_patient);
+    id_encode(out, &greeting->from);
+}
+
+enum status transaction_greeting_decode(struct bytes request, struct transaction_greeting *out)
+{
+    struct reader in = { request };
+    uint8_t is_patient;
+
+    TRY(reader_u64_le(&in, &out->topic.value));
+    TRY(reader_u32_le(&in, &out->count_max));
+    TRY(reader_u64_le(&in, &out->client));
+    TRY(reader_u64_le(&in, &out->group));
+    TRY(reader_u8(&in, &is_patient));
+    TRY(id_decode(&in, &out->from));
+    out->is_patient = is_patient != 0;
+    return reader_left(&in) == 0 && out->count_max > 0 && out->count_max <= TRANSACTION_CHECKS_MAX
+               ? STATUS_OK
+               : STATUS_INVALID;
 }
 
 void transaction_list_encode(struct writer *out, const struct transaction_list *list)

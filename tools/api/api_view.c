@@ -119,8 +119,8 @@ static const struct view views[] = {
         "duplicates handledBefore " },
     { "Handled", .fields = CHANGE "group handled handledBefore " },
     { "Recalled", .fields = "messageId recalled dryRun " },
-    { "Transactions", .fields = "open transactions:Transaction more older " },
-    { "Transaction", .fields = "messageId transactionId topic queue stored checks nextCheck outcome dryRun " },
+    { "Transactions", .fields = "open parked transactions:Transaction more older " },
+    { "Transaction", .fields = "messageId transactionId topic queue stored checks nextCheck parked expires outcome dryRun " },
 
     { "User", .fields = CHANGE "accessKey enabled admin restricted from created " },
     { "Secret", .fields = CHANGE "accessKey secretKey " },

@@ -274,6 +274,7 @@ export default {
   'newest first': '最新的在前',
   'Next': '下一页',
   'Next check': '下次回查',
+  'Parked until': '搁置至',
   'Next offset': '下一个位点',
   'no consumer': '无消费者',
   'No consumer is connected': '没有在线的消费者',

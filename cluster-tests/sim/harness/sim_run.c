@@ -417,6 +417,7 @@ static void forget_expired(struct run *run)
     uint8_t *is_got = (uint8_t *)mem_alloc(mem, SIM_VALUES_MAX);
 
     history->is_log_trimmed = true;
+    history->retention_us = run->world.options.retention_s * 1000000;
     for (size_t i = 0; i < history->count; i++) {
         const struct history_event *event = &history->events[i];
 

@@ -1,5 +1,5 @@
-/* Transactions as clients see them. compute/shard/core/ops/core_transaction.h describes the life of
- * one transaction in its shard.
+/* Transactions as clients see them. compute/shard/core/transaction/core_transaction.h describes the
+ * life of one transaction in its shard.
  *
  *   transaction_end.c       commits or rolls back for a producer
  *   transaction_check.c     asks producers about transactions that stay open

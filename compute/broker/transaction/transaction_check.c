@@ -12,7 +12,8 @@
  * stopped counts as disconnected, too. Its heartbeats may just go to other nodes, so it still gets
  * some checks, which do not count.
  *
- * A fetch wakes a sleeping instance, unless the topic had no open transaction a moment before.
+ * A fetch wakes a sleeping instance, unless the topic had no open transaction a moment before. Each
+ * topic of a new producer also gets a tour (transaction_tour.h), which is a chain of errands.
  *
  * For a client with SDK_NEEDS_SERIAL_CHECKS, the errands run one at a time. Each is WAITING for the
  * earlier ones, fetches one check, and is ANSWERING until the client has resolved it. Other nodes
@@ -30,6 +31,7 @@
 #include "compute/broker/transaction/transaction.h"
 #include "compute/broker/consume/renewal.h"
 #include "compute/router/ask_all.h"
+#include "compute/broker/transaction/transaction_tour.h"
 #include "compute/broker/transaction/transactions.h"
 
 #define MS              UINT64_C(1000000)
@@ -47,13 +49,18 @@
 #define ARENA_BYTES   (64u << 20)
 #define COUNTED_BYTES 32u /* of a check without its message */
 
+struct named_topic {
+    struct bytes name; /* borrowed from behind the struct */
+    struct transaction_tour tour;
+};
+
 struct transaction_producer {
     struct transaction_checks *checks;
     struct session *session; /* NULL: the producer has ended, and is freed with its last errand */
     const struct transaction_channel *channel;
     void *stream;
     struct access_grant grant;
-    struct bytes *names; /* owned, with their bytes */
+    struct named_topic **names; /* owned */
     uint32_t name_count;
     uint32_t errand_count, unheard_count;
     uint64_t client;        /* renewal_client() */
@@ -65,6 +72,7 @@ struct transaction_producer {
 struct watched_shard {
     uint64_t clear_ns; /* no transaction was open at this time; 0: unknown */
     uint32_t fetching_count;
+    bool is_empty; /* it had no parked one either */
 };
 
 /* A topic with transactions that has a producer here. */
@@ -105,16 +113,19 @@ struct errand {
     struct ask_all ask;
     uint64_t begun_ns;
     struct env_timer timer;
-    bool is_counted;
+    bool is_counted, greets_on;
     struct errand *prev, *next;    /* of a serial one */
     struct transaction_id awaited; /* of a serial one; topic 0: none, or resolved */
-    uint8_t request[2 * sizeof(uint64_t) + sizeof(uint32_t)];
+    struct transaction_tour *tour; /* NULL: it fetches the checks that are due */
+    uint8_t request[TRANSACTION_GREETING_BYTES];
     struct writer sent; /* the checks that were put into the stream */
     uint8_t sent_bytes[TRANSACTION_CHECKS_MAX * COUNTED_BYTES];
 };
 
-static void errand_begin(
-    struct transaction_producer *producer, struct watch *watch, uint32_t shard);
+static void errand_begin(struct transaction_producer *producer, struct watch *watch, uint32_t shard,
+    struct transaction_tour *tour);
+static void greet(
+    struct transaction_producer *producer, struct watch *watch, struct transaction_tour *tour);
 static void errand_on_turn(struct env_timer *timer);
 
 /* ---- producers ------------------------------------------------------------------------------- */
@@ -165,16 +176,18 @@ void transaction_producer_add(struct transaction_producer *producer, struct byte
         name.size_bytes > TOPIC_NAME_BYTES_MAX)
         return;
     for (uint32_t i = 0; i < producer->name_count; i++) {
-        if (bytes_equal(producer->names[i], name))
+        if (bytes_equal(producer->names[i]->name, name))
             return;
     }
     if (producer->name_count == TOPICS_MAX)
         return;
-    void *copy = mem_alloc(mem, name.size_bytes);
-    memcpy(copy, name.base, name.size_bytes);
-    producer->names = (struct bytes *)mem_realloc(
-        mem, producer->names, (producer->name_count + 1) * sizeof(name));
-    producer->names[producer->name_count++] = bytes_make(copy, name.size_bytes);
+    struct named_topic *named =
+        (struct named_topic *)mem_alloc(mem, sizeof(*named) + name.size_bytes);
+    memcpy(named + 1, name.base, name.size_bytes);
+    named->name = bytes_make(named + 1, name.size_bytes);
+    producer->names = (struct named_topic **)mem_realloc(
+        mem, producer->names, (producer->name_count + 1) * sizeof(named));
+    producer->names[producer->name_count++] = named;
 }
 
 void transaction_note_sender(struct request *request, const struct view_topic *topic)
@@ -196,7 +209,7 @@ static void producer_settle(struct transaction_producer *producer)
     if (producer->session != NULL || producer->errand_count > 0)
         return;
     for (uint32_t i = 0; i < producer->name_count; i++)
-        mem_free(mem, (void *)(uintptr_t)producer->names[i].base);
+        mem_free(mem, producer->names[i]);
     mem_free(mem, producer->names);
     mem_free(mem, producer);
 }
@@ -271,6 +284,10 @@ static void errand_end(struct errand *errand)
         if (next != NULL)
             env_timer_after_ms(broker->env, &next->timer, 0, errand_on_turn);
     }
+    if (errand->tour != NULL)
+        errand->tour->is_busy = false;
+    if (errand->greets_on && producer_is_open(errand->producer))
+        greet(errand->producer, errand->watch, errand->tour);
     errand->watch->errand_count--;
     errand->producer->errand_count--;
     producer_settle(errand->producer);
@@ -284,8 +301,8 @@ static void errand_on_done(struct env_timer *timer)
     struct errand *errand = CONTAINER_OF(timer, struct errand, timer);
     const struct ask_all *ask = &errand->ask;
 
-    if (errand->is_counted && producer_is_open(errand->producer))
-        errand_begin(errand->producer, errand->watch, ask->request.shard);
+    if (errand->is_counted && errand->tour == NULL && producer_is_open(errand->producer))
+        errand_begin(errand->producer, errand->watch, ask->request.shard, NULL);
     errand_end(errand);
 }
 
@@ -408,10 +425,18 @@ static void errand_on_fetched(struct ask_all *ask)
 {
     struct errand *errand = CONTAINER_OF(ask, struct errand, ask);
     struct watched_shard *shard = &errand->watch->shards[ask->request.shard];
+    const struct broker *broker = errand->producer->checks->broker;
     enum status status = ask_all_status(ask);
 
-    shard->fetching_count--;
-    shard->clear_ns = status == STATUS_NOT_FOUND ? errand->begun_ns : 0;
+    if (errand->tour != NULL) {
+        errand->greets_on = transaction_tour_take(
+            errand->tour, ask, broker->config->transaction_check_ms, env_now_ns(broker->env));
+    } else {
+        shard->fetching_count--;
+        shard->is_empty = status == STATUS_NOT_FOUND;
+        shard->clear_ns =
+            shard->is_empty || status == TRANSACTION_ONLY_PARKED ? errand->begun_ns : 0;
+    }
     if (status == STATUS_OK && producer_is_open(errand->producer))
         errand_send(errand, ask->answers[0].bytes);
     if (errand->sent.used_bytes == 0) {
@@ -420,8 +445,7 @@ static void errand_on_fetched(struct ask_all *ask)
     }
     sm_move(&errand->sm, SENDING);
     errand->producer->unheard_count++;
-    env_timer_after_ms(
-        errand->producer->checks->broker->env, &errand->timer, SENDING_MS, errand_on_sending);
+    env_timer_after_ms(broker->env, &errand->timer, SENDING_MS, errand_on_sending);
 }
 
 static void errand_on_turn(struct env_timer *timer)
@@ -437,7 +461,7 @@ static void errand_on_turn(struct env_timer *timer)
     errand->begun_ns = env_now_ns(broker->env);
     errand->ask.until_ns =
         errand->begun_ns + (errand->producer->serial_client != 0 ? FETCH_SERIAL_MS : FETCH_MS) * MS;
-    errand->watch->shards[errand->ask.request.shard].fetching_count++;
+    errand->watch->shards[errand->ask.request.shard].fetching_count += errand->tour == NULL;
     ask_all_submit(broker->asker, &errand->ask);
 }
 
@@ -446,15 +470,16 @@ static bool serial_has_waiting(
 {
     for (const struct errand *at = producer->checks->serial; at != NULL; at = at->next) {
         if (at->producer->serial_client == producer->serial_client && at->watch == watch &&
-            at->ask.request.shard == shard && at->sm.now == WAITING)
+            at->ask.request.shard == shard && at->tour == NULL && at->sm.now == WAITING)
             return true;
     }
     return false;
 }
 
-static void errand_begin(struct transaction_producer *producer, struct watch *watch, uint32_t shard)
+static void errand_begin(struct transaction_producer *producer, struct watch *watch, uint32_t shard,
+    struct transaction_tour *tour)
 {
-    if (producer->serial_client != 0 && serial_has_waiting(producer, watch, shard))
+    if (tour == NULL && producer->serial_client != 0 && serial_has_waiting(producer, watch, shard))
         return;
     struct broker *broker = producer->checks->broker;
     struct errand *errand = (struct errand *)mem_alloc(broker->env->mem, sizeof(*errand));
@@ -477,11 +502,36 @@ static void errand_begin(struct transaction_producer *producer, struct watch *wa
                                         .verb = ASK_TRANSACTION_CHECK,
                                         .bytes = writer_slice(&out) },
         .done = errand_on_fetched };
+    errand->tour = tour;
+    if (tour != NULL) {
+        errand->ask.request.verb = ASK_TRANSACTION_GREET;
+        errand->ask.request.bytes =
+            transaction_tour_request(tour, env_now_ns(broker->env), errand->request);
+    }
     watch->errand_count++;
     producer->errand_count++;
     broker_task_begin(broker);
     if (producer->serial_client == 0 || serial_first(producer) == errand)
         errand_on_turn(&errand->timer);
+}
+
+/* Takes the next step of a tour, unless it is busy or over. */
+static void greet(
+    struct transaction_producer *producer, struct watch *watch, struct transaction_tour *tour)
+{
+    struct broker *broker = producer->checks->broker;
+
+    if (tour->is_busy || producer_is_silent(producer) || !broker_has_format(broker, FORMAT_LOSSES))
+        return;
+    while (tour->shard < watch->shard_count && watch->shards[tour->shard].is_empty)
+        transaction_tour_skip_shard(tour);
+    if (tour->shard >= watch->shard_count || BUG(broker->env, new_producer_not_asked))
+        return;
+    tour->is_busy = true;
+    tour->greeting.topic = watch->topic;
+    tour->greeting.client = producer->client;
+    tour->greeting.count_max = producer->serial_client != 0 ? 1 : TRANSACTION_CHECKS_MAX;
+    errand_begin(producer, watch, tour->shard, tour);
 }
 
 /* ---- a round --------------------------------------------------------------------------------- */
@@ -509,12 +559,13 @@ static struct watch *watch_of(struct transaction_checks *checks, const struct vi
 
 /* Each of a topic's producers that are ready is as likely to be chosen. */
 static void round_offer(struct transaction_checks *checks, struct transaction_producer *producer,
-    const struct view_topic *topic, const struct view_instance *instance)
+    struct named_topic *named, const struct view_topic *topic, const struct view_instance *instance)
 {
     struct env *env = checks->broker->env;
     struct watch *watch = watch_of(checks, topic, instance);
 
     watch->is_wanted = true;
+    greet(producer, watch, &named->tour);
     if (producer_is_silent(producer) && env_random(env) % SILENT_ROUNDS != 0)
         return;
     if (producer->unheard_count == 0 && env_random(env) % ++watch->ready_count == 0)
@@ -545,7 +596,7 @@ static void round_fetch(struct broker *broker, struct watch *watch)
             now_ns - shard->clear_ns < TRANSACTION_AWAKE_MS * MS)
             shard->clear_ns = now_ns;
         else
-            errand_begin(watch->chosen, watch, number);
+            errand_begin(watch->chosen, watch, number, NULL);
     }
 }
 
@@ -575,10 +626,10 @@ static void checks_on_round(struct env_timer *timer)
             continue;
         for (uint32_t i = 0; i < producer->name_count; i++) {
             const struct view_topic *topic =
-                cluster_view_topic(broker->view, instance->id, producer->names[i]);
+                cluster_view_topic(broker->view, instance->id, producer->names[i]->name);
 
             if (topic != NULL && transaction_is_offered(topic) && producer_may(producer, topic))
-                round_offer(checks, producer, topic, instance);
+                round_offer(checks, producer, producer->names[i], topic, instance);
         }
     }
     HASH_ITER(hh, checks->watches, watch, next)
@@ -647,7 +698,7 @@ void transaction_checks_fetch(struct broker *broker, struct instance_id id, uint
 
             dues[i].topic.value = 0; /* the client's older streams need not fetch it again */
             if (topic != NULL && topic->instance.value == id.value && producer_may(producer, topic))
-                errand_begin(producer, watch_of(broker->checks, topic, instance), shard);
+                errand_begin(producer, watch_of(broker->checks, topic, instance), shard, NULL);
         }
     }
 }

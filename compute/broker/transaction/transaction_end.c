@@ -39,8 +39,9 @@ static void on_answer(struct ask_all *ask)
         refuse_unknown(request, op);
     else if (status == STATUS_CONFLICT && op->end.is_commit)
         request_refuse_with(request, CODE_INVALID_TRANSACTION_ID,
-            "the transaction was rolled back, by a producer, by an operator, after its last "
-            "check or because storage lost it: its message is never delivered; send it in a new "
+            "the transaction was rolled back, by a producer, by an operator, because it expired "
+            "undecided or because storage lost it: its message is never delivered; send it in a "
+            "new "
             "transaction");
     else if (status == STATUS_CONFLICT)
         request_refuse_with(request, CODE_INVALID_TRANSACTION_ID,

@@ -1,7 +1,8 @@
 /* Tells the shards which producers are connected to this node, so that a transaction is checked at
- * its sender (compute/shard/core/ops/core_transaction.h). A report goes to each awake shard that
- * has a queue of a TRANSACTION or MIXED topic. It names all connected producers of the instance:
- * after a restart of this node, a heartbeat is all that is known of some, and it names no topic.
+ * its sender (compute/shard/core/transaction/core_transaction.h). A report goes to each awake shard
+ * that has a queue of a TRANSACTION or MIXED topic. It names all connected producers of the
+ * instance: after a restart of this node, a heartbeat is all that is known of some, and it names no
+ * topic.
  *
  * The shard answers with the senders for which a check is due. That answer waits for storage. If it
  * is late, further reports go out without that question: a slow disk must not make a sender look

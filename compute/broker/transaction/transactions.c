@@ -13,9 +13,10 @@
 #define QUIET_MS 60000u /* between two records for the cluster's events */
 #define NEWS_MAX 16u    /* topics that wait for their record; further ones are in the log alone */
 
-/* Transactions of one topic that were rolled back, and of which metadata has not heard. */
+/* Transactions of one topic that were given up, and of which metadata has not heard. */
 struct news {
     struct topic_id topic;
+    uint8_t stage; /* enum transaction_stage; OPEN: they were rolled back */
     uint64_t count;
     char message_id[TRANSACTION_MESSAGE_ID_BYTES + 1]; /* of the first */
 };
@@ -40,16 +41,19 @@ struct give_up {
 
 /* ---- the cluster's events -------------------------------------------------------------------- */
 
-static void news_add(struct transactions *transactions, struct topic_id topic, const char *id)
+static void news_add(
+    struct transactions *transactions, struct topic_id topic, uint8_t stage, const char *id)
 {
     uint32_t i = 0;
 
-    while (i < transactions->news_count && transactions->news[i].topic.value != topic.value)
+    while (i < transactions->news_count && (transactions->news[i].topic.value != topic.value ||
+                                               transactions->news[i].stage != stage))
         i++;
     if (i == NEWS_MAX)
         return;
     if (i == transactions->news_count)
-        transactions->news[transactions->news_count++] = (struct news){ .topic = topic };
+        transactions->news[transactions->news_count++] =
+            (struct news){ .topic = topic, .stage = stage };
     if (transactions->news[i].count++ == 0)
         (void)text_copy(transactions->news[i].message_id, sizeof(transactions->news[i].message_id),
             bytes_from_text(id));
@@ -98,15 +102,20 @@ static void news_tell(struct transactions *transactions)
         news_drop_first(transactions, news->count);
         return;
     }
-    events_record_encode(&out, &(struct events_record){ .type = EVENTS_TRANSACTION_GIVEN_UP,
-                                   .to = news->count,
-                                   .subject = bytes_from_text(topic->name),
-                                   .instance = bytes_from_text(instance->name),
-                                   .detail = bytes_from_text(news->message_id) });
+    bool is_expired = news->stage == TRANSACTION_EXPIRED;
+    events_record_encode(
+        &out, &(struct events_record){
+                  .type = is_expired ? EVENTS_TRANSACTION_EXPIRED : EVENTS_TRANSACTION_GIVEN_UP,
+                  .from = news->stage == TRANSACTION_PARKED,
+                  .to = news->count,
+                  .subject = bytes_from_text(topic->name),
+                  .instance = bytes_from_text(instance->name),
+                  .detail = bytes_from_text(news->message_id) });
     ASSERT(!out.failed);
     transactions->noted_count = news->count;
     transactions->note = (struct meta_client_call){ .method = META_COMMAND,
-        .command = { .type = META_TRANSACTION_NOTE, .payload = writer_slice(&out) },
+        .command = { .type = is_expired ? META_LOSS_NOTE : META_TRANSACTION_NOTE,
+            .payload = writer_slice(&out) },
         .deadline_ns = now_ns + NOTE_MS * MS,
         .done = news_on_noted,
         .context = transactions };
@@ -126,12 +135,19 @@ static void tell_given_up(struct transactions *transactions, const struct transa
 
         id[i] = (char)(byte > ' ' && byte <= '~' && byte != '"' ? byte : '?');
     }
-    options->metrics->transaction_given_up_count++;
-    LOG_EVENT(options->env, LOG_WARN, "transaction.given_up",
-        "instance=%llu topic=%s message_id=%s checks=%u",
-        (unsigned long long)(topic == NULL ? 0 : topic->instance.value),
-        topic == NULL ? "?" : topic->name, id, open->check_count);
-    news_add(transactions, open->id.topic, id);
+    unsigned long long instance = topic == NULL ? 0 : topic->instance.value;
+    const char *name = topic == NULL ? "?" : topic->name;
+    if (open->stage == TRANSACTION_EXPIRED) {
+        options->metrics->transaction_expired_count++;
+        LOG_EVENT(options->env, LOG_WARN, "transaction.expired",
+            "instance=%llu topic=%s message_id=%s", instance, name, id);
+    } else {
+        options->metrics->transaction_given_up_count++;
+        LOG_EVENT(options->env, LOG_WARN, "transaction.given_up",
+            "instance=%llu topic=%s message_id=%s checks=%u parked=%s", instance, name, id,
+            open->check_count, open->stage == TRANSACTION_PARKED ? "true" : "false");
+    }
+    news_add(transactions, open->id.topic, open->stage, id);
 }
 
 static void give_up_on_done(struct shard_op *head)
@@ -163,6 +179,7 @@ static void look_at_shard(struct shard *shard, void *context)
 void transactions_show(struct transactions *transactions)
 {
     transactions->options.metrics->transaction_open_count = transactions->sum.open_count;
+    transactions->options.metrics->transaction_parked_count = transactions->sum.parked_count;
     transactions->options.metrics->transaction_oldest_s = transactions->sum.oldest_ms / 1000;
 }
 

@@ -6,8 +6,8 @@
  *   Apache's meaning   startOffset  popTime  invisibleTime  reviveQid  retry  broker  queue  offset
  *   ours               given        popTime  invisibleTime  attempt    0      broker  queue  offset
  *
- * A client drops a message unseen if its own clock is past popTime plus invisibleTime. If that clock
- * is ahead of cluster time, popTime is moved by the lead, and a ninth part holds the lead.
+ * A client drops a message unseen if its own clock is past popTime plus invisibleTime. If that
+ * clock is ahead of cluster time, popTime is moved by the lead, and a ninth part holds the lead.
  *
  * The group's resent copies have a queue of the same number in every shard. So `queue` names one of
  * them as QUEUES_MAX plus the shard's number. The text is not signed: a user who may consume in a

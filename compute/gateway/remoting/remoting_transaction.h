@@ -1,5 +1,5 @@
-/* Transactions of classic producers. compute/shard/core/ops/core_transaction.h describes the life
- * of one transaction in its shard.
+/* Transactions of classic producers. compute/shard/core/transaction/core_transaction.h describes
+ * the life of one transaction in its shard.
  *
  *   remoting_transaction.c   call 37 ends a transaction, or answers a check
  *   remoting_check.c         fetches the checks that are due, and sends them as call 39

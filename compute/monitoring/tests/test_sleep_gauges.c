@@ -22,7 +22,7 @@ static void fall_asleep(struct sleep_group pair)
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
     struct bill_buffer gauges = { .mem = r.node->env->mem };
-    struct sleep_gauges head = { cluster_view_time_ms(r.node->view), 0, 2, 60000 };
+    struct sleep_gauges head = { cluster_view_time_ms(r.node->view), 0, 2, 60000, 0 };
     struct sleep_topic topic = { TOPIC, 0, 2 };
 
     compute_fixture_topic("mine", TOPIC, META_TOPIC_TRANSACTION, META_PERM_READ_WRITE, 4);

@@ -40,8 +40,9 @@ struct shard_limits {
     uint32_t age_segments_max; /* a quiet shard with more says its age more rarely; any number */
     uint64_t transaction_first_ms;    /* from a half message to its first check; 6 s */
     uint64_t transaction_check_ms;    /* between checks; 30 s */
-    uint32_t transaction_check_count; /* then it is rolled back; 15 */
-    uint32_t transaction_open_max;    /* per queue; 10,000 */
+    uint32_t transaction_check_count; /* then it is parked; 15 */
+    uint32_t transaction_open_max;    /* per queue; 100,000 */
+    uint32_t transaction_parked_max;  /* per shard; 100,000 */
     uint32_t lite_topics_max;         /* 25,000 */
     uint32_t lite_subscriptions_max;  /* 100,000 */
 };
@@ -399,9 +400,9 @@ struct shard_ask {
 
 struct shard_transactions {
     uint64_t half_count, commit_count, rollback_count, check_count; /* since the last look */
-    uint64_t open_count;
-    uint64_t hopeless_count; /* of these: their last check is over */
-    uint64_t oldest_ms;      /* the age of the oldest */
+    uint64_t open_count, parked_count;
+    uint64_t hopeless_count; /* not 0: some have had their last check, or have expired */
+    uint64_t oldest_ms;      /* the age of the oldest open one */
 };
 
 /* ---- renewal -------------------------------------------------------------------------- */

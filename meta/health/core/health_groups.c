@@ -1,5 +1,5 @@
 /* Names the groups that lose messages to the retention, or are about to. It also names the paused
- * groups, because a forgotten pause ends that way. */
+ * groups, because a forgotten pause ends that way, and the nodes with parked transactions. */
 #include "meta/health/core/health_private.h"
 
 static void judge_instance(struct health_judge *judge, const struct meta_instance *instance)
@@ -70,6 +70,16 @@ static void judge_losing(struct health_judge *judge, const struct health_loss *l
     say_group(judge, loss);
 }
 
+static void judge_parked(struct health_judge *judge, const struct health_node *node)
+{
+    FIND(judge, HEALTH_PARKED, node->row.name,
+        "This node's shards have parked transactions. No check brought a decision, so their "
+        "messages are not delivered, and expire after the instance's retention.");
+    ADVISE(judge, "The events name their instances and topics. List them with `tidectl message "
+                  "transactions`, and end them with `tidectl message resolve`.");
+    COMMAND(judge, "tidectl cluster events");
+}
+
 void health_judge_groups(struct health_judge *judge)
 {
     for (uint32_t i = 0; judge->facts->paused_count > 0 && i < judge->facts->instance_count; i++)
@@ -81,5 +91,9 @@ void health_judge_groups(struct health_judge *judge)
             judge_losing(judge, loss);
         if (loss_is_expiring(&loss->alarm))
             judge_expiring(judge, loss);
+    }
+    for (uint32_t i = 0; i < judge->facts->node_count; i++) {
+        if (judge->facts->nodes[i].detects[HEALTH_PARKED])
+            judge_parked(judge, &judge->facts->nodes[i]);
     }
 }

@@ -50,7 +50,10 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
     else if (type == EVENTS_TOKEN_CREATED)
         SAY("a token for one compute node was created by operator %s", identity);
     else if (type == EVENTS_TRANSACTION_GIVEN_UP)
-        SAY("transactions rolled back after their last check: %" PRIu64
+        SAY("transactions %s after their last check: %" PRIu64 ", for example message %.*s",
+            record->from != 0 ? "parked" : "rolled back", record->to, ADMIN_TEXT(record->detail));
+    else if (type == EVENTS_TRANSACTION_EXPIRED)
+        SAY("parked transactions that expired without a decision: %" PRIu64
             ", for example message %.*s",
             record->to, ADMIN_TEXT(record->detail));
     else if (type == EVENTS_GROUP_FILTERS_DIFFER)

@@ -106,7 +106,8 @@ static void early_text(
     static const char *const deciders[] = { [TRANSACTION_BY_PRODUCER] = "a producer",
         [TRANSACTION_BY_OPERATOR] = "an operator",
         [TRANSACTION_BY_CHECKS] = "the server, after the last check",
-        [TRANSACTION_BY_LOSS] = "the server, because the message's block was lost" };
+        [TRANSACTION_BY_LOSS] = "the server, because the message's block was lost",
+        [TRANSACTION_BY_EXPIRY] = "the server, because it expired while it was parked" };
     const char *by = api_json_word(deciders, ARRAY_COUNT(deciders), event->by);
 
     if (event->kind == STORY_WAITING)
@@ -120,6 +121,9 @@ static void early_text(
         (void)text_format(out, DETAIL_BYTES, "now in %s", place);
     else if (event->kind == STORY_HALF)
         (void)text_format(out, DETAIL_BYTES, "sent to %s, in a transaction", place);
+    else if (event->kind == STORY_CHECKED && event->by == TRANSACTION_BY_CHECKS)
+        (void)text_format(
+            out, DETAIL_BYTES, "parked after %u checks without a decision", event->count);
     else if (event->kind == STORY_CHECKED)
         (void)text_format(out, DETAIL_BYTES,
             "checks known to have reached a producer: %u; next check at %s", event->count, until);

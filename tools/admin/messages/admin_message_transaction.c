@@ -116,6 +116,9 @@ static struct json_value *line_json(const struct admin *admin, const struct line
     api_json_put_time(object, "stored", line->open.stored_ms);
     json_put_u64(object, "checks", line->open.check_count);
     api_json_put_time(object, "nextCheck", line->open.check_at_ms);
+    json_put_bool(object, "parked", line->open.stage == TRANSACTION_PARKED);
+    if (line->open.expires_ms != 0)
+        api_json_put_time(object, "expires", line->open.expires_ms);
     return object;
 }
 
@@ -193,6 +196,15 @@ static void oldest_put(
             shown_max, lines->count);
 }
 
+static uint64_t parked_count(const struct lines *lines)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < lines->count; i++)
+        count += lines->at[i].open.stage == TRANSACTION_PARKED;
+    return count;
+}
+
 int admin_message_transactions_sifted(struct admin *admin, const struct admin_args *args,
     struct message_sieve sieve, struct json_value **out)
 {
@@ -214,6 +226,7 @@ int admin_message_transactions_sifted(struct admin *admin, const struct admin_ar
             lines_sift(admin, &lines, sieve);
         *out = json_make_object();
         json_put_u64(*out, "open", lines.count);
+        json_put_u64(*out, "parked", parked_count(&lines));
         if (admin_args_has(args, "newest") || admin_args_has(args, "before"))
             newest_put(admin, &lines, &before, shown_max, *out);
         else

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "tools/admin/admin_file.h"
 #include "tools/backup/backup_manifest.h"
 #include "tools/backup/backup_secrets.h"

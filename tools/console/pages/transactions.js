@@ -1,7 +1,7 @@
 // The transactions that their producers have neither committed nor rolled back.
 import { column, minor } from '../columns.js';
 import { h } from '../dom.js';
-import { count } from '../format.js';
+import { count, time } from '../format.js';
 import { olderNote } from '../newest.js';
 import { card, empty, note } from '../parts.js';
 import { address, inInstance, view } from '../router.js';
@@ -25,6 +25,7 @@ export const render = ({ open, transactions, more, older }) => [messageTabs(), c
     id: 'transactions', rows: transactions, key: ({ transactionId }) => transactionId,
     // A transaction that is stuck is among the oldest, so those are one click away.
     tools: open > 1 && h('a#order', { href: address('transactions', '', { order: isOldestFirst() ? '' : 'oldest' }) }, isOldestFirst() ? t('Show the newest first') : t('Show the oldest first')),
-    columns: [minor(column.time('stored')), column.messageId(), column.topic(), { name: 'checks', title: t('Checks'), isNumber: true }, minor(column.time('nextCheck', t('Next check')))],
+    columns: [minor(column.time('stored')), column.messageId(), column.topic(), { name: 'checks', title: t('Checks'), isNumber: true }, minor(column.time('nextCheck', t('Next check'))),
+      column.time('expires', t('Parked until'), (at) => at && time(at))],
     none: open === 0 && empty(t('No transaction is open'), t('A transactional message appears here until its producer commits it or rolls it back.')),
   }))];

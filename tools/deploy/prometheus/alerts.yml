@@ -235,8 +235,14 @@ groups:
         expr: sum by (cluster) (increase(tidemq_compute_transactions_given_up_total[30m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Transactions were rolled back because no producer answered their checks with a decision."
-          runbook: docs/operating/runbooks/messages.md#transactions-were-rolled-back-after-their-last-check
+          summary: "Transactions were parked because no producer answered their checks with a decision."
+          runbook: docs/operating/runbooks/messages.md#transactions-are-parked
+      - alert: TideMQTransactionsExpired
+        expr: sum by (cluster) (increase(tidemq_compute_transactions_expired_total[30m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Parked transactions have expired without a decision. Their messages will never be delivered."
+          runbook: docs/operating/runbooks/messages.md#transactions-are-parked
       - alert: TideMQTransactionsOpen
         expr: max by (cluster) (tidemq_compute_transaction_oldest_seconds) > 7200
         for: 5m

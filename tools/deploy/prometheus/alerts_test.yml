@@ -220,6 +220,13 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQTransactionsGivenUp"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQTransactionsGivenUp",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: TransactionsExpired
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_transactions_expired_total{cluster="c",instance="a"}', values: 3x40 4x20}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQTransactionsExpired"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQTransactionsExpired",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: TransactionsOpen
     interval: 1m
     input_series:

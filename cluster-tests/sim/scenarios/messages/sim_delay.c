@@ -225,7 +225,8 @@ const char *sim_delay_end(struct sim_clients *clients)
 }
 
 /* Messages enter their queues in the order of their due times, even if a burst is released late. */
-static bool is_older(const struct history *history, const struct history_event *got, uint64_t due_us)
+static bool is_older(
+    const struct history *history, const struct history_event *got, uint64_t due_us)
 {
     for (size_t i = 0; i < history->count && got->stored_us > due_us; i++) {
         const struct history_event *send = &history->events[i];

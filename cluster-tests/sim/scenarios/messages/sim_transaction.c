@@ -19,6 +19,9 @@
 #define OTHER_SERVICE  SIM_MACHINES /* the index of its stream */
 #define CLIENT_ID      "producer@%llu"
 #define NEVER          UINT32_MAX
+#define DESERTED_MS    (SIM_SENDER_WAIT_MS + SIM_CHECK_MS)
+#define GREETING_MS                                                                                \
+    (2 * SIM_CHECK_MS + 2000u) /* with the time to connect, and to wake the shards */
 
 enum resolution { UNKNOWN, COMMIT, ROLLBACK }; /* the protocol's numbers */
 
@@ -32,6 +35,8 @@ struct transaction {
     uint32_t first_ms; /* the message's own time; 0: none */
     bool is_known;     /* its outcome */
     bool is_due;       /* an end is to be sent */
+    bool is_decided;   /* somebody has wanted to end it */
+    bool is_greeted;   /* the last new producer was asked about it */
     enum resolution due;
 };
 
@@ -58,6 +63,7 @@ struct sim_transactions {
     uint32_t current[SIM_PROCESSES_MAX]; /* what each process has a call about, and with what */
     enum resolution asked[SIM_PROCESSES_MAX];
     bool is_ending, is_over;
+    bool is_deserted, has_newcomer; /* no stream may be open; but for the first, which stays */
 };
 
 static struct history_event *event_add(struct sim_clients *clients, enum history_kind kind,
@@ -108,6 +114,7 @@ static void call_begin(struct sim_process *process, const char *method,
 
 static void end_later(struct transaction *transaction, enum resolution resolution)
 {
+    transaction->is_decided |= resolution != UNKNOWN;
     transaction->is_due = true;
     transaction->due = resolution;
 }
@@ -171,7 +178,7 @@ static struct transaction *transaction_draw(struct sim_process *process)
     transaction->decision = prng_chance(prng, 700) ? COMMIT : ROLLBACK;
     if (prng_chance(prng, 300))
         transaction->patience =
-            prng_chance(prng, 400) ? NEVER : (uint32_t)prng_between(prng, 1, SIM_CHECK_COUNT - 1);
+            prng_chance(prng, 400) ? NEVER : (uint32_t)prng_between(prng, 1, SIM_CHECK_COUNT + 1);
     if (prng_chance(prng, 100))
         transaction->first_ms = (uint32_t)prng_between(
             prng, 1, all->clients->world->options.retention_s > 0 ? LATE_CHECK_MS : 5000);
@@ -310,6 +317,7 @@ static void check_take(struct stream *stream, const V2(RecoverOrphanedTransactio
         if (at->value != heard.value)
             continue;
         (void)text_copy(at->id, sizeof(at->id), bytes_from_text(command->transaction_id));
+        at->is_greeted = all->has_newcomer;
         if (stream == &all->streams[OTHER_SERVICE])
             end_later(at, ROLLBACK);
         else if (at->check_count++ >= at->patience)
@@ -468,13 +476,14 @@ static void stream_on_timer(struct env_timer *timer)
 {
     struct stream *stream = CONTAINER_OF(timer, struct stream, timer);
     struct sim_world *world = stream->all->clients->world;
-    bool is_away = world->is_pause || stream->all->is_over;
+    bool stays = stream->all->has_newcomer && stream == stream->all->streams;
+    bool is_away = world->is_pause || stream->all->is_over || (stream->all->is_deserted && !stays);
     bool is_time = env_now_ns(stream->machine->env) >= stream->until_ns;
     const struct sim_link *link =
         &stream->machine->links[prng_below(&stream->all->prng, world->options.compute)];
 
     stream_look(stream);
-    if (stream->call != NULL && (is_time || is_away))
+    if (stream->call != NULL && ((is_time && !stays) || is_away))
         grpc_client_cancel(stream->call);
     else if (stream->call == NULL && is_time && !is_away && link->is_open)
         stream_open(stream, link);
@@ -493,6 +502,7 @@ void sim_transaction_start(struct sim_clients *clients)
         (struct sim_transactions *)mem_alloc(clients->world->operator_env->mem, sizeof(*all));
     clients->transactions = all;
     all->clients = clients;
+    clients->history.keeps_parked = options->retention_s == 0 && options->years == 0;
     prng_init(&all->prng, options->seed ^ 0x72a45ac7u);
     if ((options->faults & ~(UINT64_C(1) << SIM_FAULT_KILL)) == 0 && options->grey == 0 &&
         options->stale == 0)
@@ -564,6 +574,26 @@ static bool wait_while(
     return false;
 }
 
+/* All producers leave, and a new one comes. It must be asked about each parked transaction. */
+static bool is_newcomer_asked(struct sim_transactions *all)
+{
+    struct sim_world *world = all->clients->world;
+    bool is_asked = true;
+
+    if (!all->clients->history.keeps_parked)
+        return true;
+    all->is_deserted = true;
+    sim_world_run_until(world, env_sim_now_ns(world->sim) + DESERTED_MS * MS);
+    all->streams[0].client = ++all->client_count;
+    all->streams[0].until_ns = 0;
+    all->has_newcomer = true;
+    sim_world_run_until(world, env_sim_now_ns(world->sim) + GREETING_MS * MS);
+    for (const struct transaction *at = all->list; at < all->list + all->count; at++)
+        is_asked &= at->check_count == 0 || at->is_decided || at->is_greeted;
+    all->is_deserted = all->has_newcomer = false;
+    return is_asked;
+}
+
 const char *sim_transaction_end(struct sim_clients *clients)
 {
     struct sim_transactions *all = clients->transactions;
@@ -573,8 +603,10 @@ const char *sim_transaction_end(struct sim_clients *clients)
         return NULL;
     all->is_ending = true;
     const char *wrong = !wait_while(all, is_some_open, QUIET_MS) ? "C10: transactions stay open"
-                        : !wait_while(all, is_some_unknown, 0)   ? "C10: outcomes are not told"
-                                                                 : NULL;
+                        : !is_newcomer_asked(all)
+                            ? "C10: a new producer is not asked about a parked transaction"
+                        : !wait_while(all, is_some_unknown, 0) ? "C10: outcomes are not told"
+                                                               : NULL;
     all->is_over = true;
     bool is_quiet = wait_while(all, is_some_busy, 0);
     ASSERT(is_quiet); /* each call has a deadline */

@@ -88,6 +88,7 @@ enum status core_ask(struct shard_core *core, struct ask_work *work)
 
     op->answer = BYTES_NONE;
     work->turn_cost = 0;
+    work->is_no_use = false;
     op->head.wait.load_position = SHARD_NO_POSITION;
     if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
         return STATUS_OVERLOAD;

@@ -29,6 +29,7 @@ struct ask_work {
     /* The answer OK is told at once, and no record proves it. So an owner that was replaced may
      * give it. This is for verbs that are repeated every second, and mostly change nothing. */
     bool needs_no_proof;
+    bool is_no_use; /* the ask does not keep the shard from sleeping */
 
     /* private */
     struct shard_ask *op;

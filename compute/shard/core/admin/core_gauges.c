@@ -171,16 +171,19 @@ static bool add_unhandled(struct snapshot *snapshot, const struct shard_queue *q
 static bool add_waiting(struct snapshot *snapshot, const struct shard_queue *queue)
 {
     struct sleep_topic waiting = { .topic = footprint_topic(queue->topic).value,
-        .half_count = queue->halves == NULL ? 0 : queue->halves->count,
+        .half_count = queue->halves == NULL ? 0 : half_set_count(queue->halves),
         .timer_count = queue->timers == NULL ? 0 : queue->timers->waiting_count };
     uint64_t now_ms = snapshot->core->now_ms;
 
     if (queue->halves == NULL && queue->timers == NULL)
         return true;
-    for (uint32_t i = 0; queue->halves != NULL && i < queue->halves->count; i++)
+    for (uint32_t i = 0; queue->halves != NULL && i < queue->halves->open.count; i++)
         snapshot->head.oldest_half_ms = u64_max(snapshot->head.oldest_half_ms,
-            now_ms - u64_min(now_ms, queue->halves->open[i].stored_ms));
-    snapshot->head.half_count += waiting.half_count;
+            now_ms - u64_min(now_ms, queue->halves->open.at[i].stored_ms));
+    if (queue->halves != NULL) {
+        snapshot->head.half_count += queue->halves->open.count;
+        snapshot->head.parked_count += queue->halves->parked.count;
+    }
     snapshot->head.timer_count += waiting.timer_count;
     uint32_t count = snapshot->topic_count;
     if (count > 0 && snapshot->topics[count - 1].topic == waiting.topic) {

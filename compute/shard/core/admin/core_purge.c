@@ -212,8 +212,8 @@ static void count_waiting(
     for (uint32_t i = shard_state_queue_index(state, topic, 0);
         (queue = queue_at(state, topic, i)) != NULL; i++) {
         if (queue->halves != NULL) {
-            pass->counts.transaction_count += queue->halves->count;
-            pass->spared_count += queue->halves->count;
+            pass->counts.transaction_count += half_set_count(queue->halves);
+            pass->spared_count += half_set_count(queue->halves);
         }
         if (queue->timers == NULL)
             continue;

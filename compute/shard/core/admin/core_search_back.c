@@ -158,7 +158,8 @@ static enum status queue_step(struct core_search_back *back, const struct shard_
         return STATUS_END;
     }
     if (queue->index.count == 0 || queue->last_time_ms < back->query->from_ms ||
-        resent_queue_holds_copies(queue) || (queue->halves != NULL && queue->halves->count == 0))
+        resent_queue_holds_copies(queue) ||
+        (queue->halves != NULL && half_set_count(queue->halves) == 0))
         return STATUS_END;
     if (is_kept && back->walked[queue->queue] != 0 && back->walked[queue->queue] - 1 <= end) {
         *out = back->walked[queue->queue] - 1;

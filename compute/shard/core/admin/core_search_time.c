@@ -8,7 +8,8 @@ static bool has_time(const struct search *search, const struct shard_queue *queu
 {
     return search_topic_of(queue->topic).value == search->query.topic.value &&
            queue->index.count > 0 && queue->last_time_ms >= search->query.from_ms &&
-           !resent_queue_holds_copies(queue) && (queue->halves == NULL || queue->halves->count > 0);
+           !resent_queue_holds_copies(queue) &&
+           (queue->halves == NULL || half_set_count(queue->halves) > 0);
 }
 
 static bool has_queue_from(const struct shard_state *state, struct topic_id topic, uint32_t number)

@@ -51,7 +51,8 @@ void core_tally_each(struct shard_core *core, core_tally_visit visit, void *cont
         const struct shard_queue *queue = state->queues[i];
 
         if (queue->halves != NULL)
-            visit(topic_of_half(queue->topic), TALLY_HALVES, queue->halves->count, context);
+            visit(
+                topic_of_half(queue->topic), TALLY_HALVES, half_set_count(queue->halves), context);
     }
     for (uint32_t at = 0; (page = timer_fold_next(state, &at)) != NULL;)
         visit(topic_of_timers(page->queue->topic), TALLY_TIMERS, page->waiting_count, context);

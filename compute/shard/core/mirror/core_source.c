@@ -237,7 +237,7 @@ static struct mirror_fact queue_fact(const struct shard_core *core, const struct
     if (topic_is_half(queue->topic))
         return (struct mirror_fact){ .topic = topic_of_half(queue->topic),
             .kind = MIRROR_FACT_HALVES,
-            .count = queue->halves == NULL ? 0 : queue->halves->count };
+            .count = queue->halves == NULL ? 0 : half_set_count(queue->halves) };
     return (struct mirror_fact){ .topic = queue->topic,
         .queue = queue->queue,
         .kind = is_cut ? MIRROR_FACT_CUT_QUEUE : MIRROR_FACT_QUEUE,

@@ -71,8 +71,10 @@ struct shard_limits shard_core_limits(const struct shard_limits *limits)
         out.transaction_check_ms = SHARD_CHECK_MS_DEFAULT;
     if (out.transaction_check_count == 0)
         out.transaction_check_count = SHARD_CHECK_COUNT_DEFAULT;
-    if (out.transaction_open_max == 0 || out.transaction_open_max > HALF_OPEN_MAX)
-        out.transaction_open_max = HALF_OPEN_MAX;
+    if (out.transaction_open_max == 0 || out.transaction_open_max > HALF_LIST_MAX)
+        out.transaction_open_max = SHARD_TRANSACTIONS_DEFAULT;
+    if (out.transaction_parked_max == 0 || out.transaction_parked_max > HALF_LIST_MAX)
+        out.transaction_parked_max = SHARD_TRANSACTIONS_DEFAULT;
     return out;
 }
 

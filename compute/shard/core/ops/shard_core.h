@@ -27,6 +27,7 @@
 #define SHARD_COMPRESS_INLINE_DEFAULT    (16u << 10)
 #define SHARD_FIRST_CHECK_MS_DEFAULT     6000u
 #define SHARD_CHECK_MS_DEFAULT           30000u
+#define SHARD_TRANSACTIONS_DEFAULT       100000u
 #define SHARD_CHECK_COUNT_DEFAULT        15u
 /* Message ids do not compress, and there are as many as messages: a checkpoint that has them comes
  * less often. */

@@ -15,6 +15,8 @@ enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJEC
 #define OBJECT_WAITING 9  /* a group, and the offsets that wait for a filter */
 #define OBJECT_HALVES 16 /* a queue, and its transactions */
 
+#define OBJECT_SLICE 80 /* some more transactions of that queue */
+
 #define OBJECT_MIRRORED 48 /* before a queue, which is followed by its lanes */
 #define OBJECT_READERS  56 /* before a queue and its lanes, which are followed by its readers */
 #define OBJECT_HANDLED  64 /* before all of these, which are followed by the handled letters */
@@ -122,6 +124,21 @@ void checkpoint_object_encode(
         offset_set_encode(out, queue->handled);
 }
 
+size_t checkpoint_slice_bytes(const struct shard_queue *queue, uint64_t slice)
+{
+    return HEAD_BYTES_MAX + half_slice_bytes(queue->halves, slice);
+}
+
+void checkpoint_slice_encode(
+    struct writer *out, const struct shard_queue *queue, uint64_t slice, bool has_senders)
+{
+    writer_u8(out, OBJECT_SLICE);
+    writer_varint(out, queue->topic.value);
+    writer_varint(out, queue->queue);
+    writer_varint(out, slice);
+    half_slice_encode(out, queue->halves, slice, has_senders);
+}
+
 /* `need` bytes behind the first `used` ones, which stay. */
 static struct writer writer_behind(const struct shard_state *state, size_t used, size_t need,
     size_t spare, uint8_t **buffer, size_t *buffer_bytes)
@@ -164,6 +181,7 @@ struct object_cursor {
     const struct shard_state *state;
     uint32_t queue;
     uint32_t group; /* 0: the queue itself, else groups[group - 1] */
+    uint64_t slice; /* not 0: that slice of the queue's transactions, which has no groups */
 };
 
 static bool cursor_get(const struct object_cursor *cursor, const struct shard_queue **queue,
@@ -179,7 +197,7 @@ static bool cursor_get(const struct object_cursor *cursor, const struct shard_qu
 static struct state_key cursor_key(const struct object_cursor *cursor)
 {
     const struct shard_queue *queue = cursor->state->queues[cursor->queue];
-    struct group_id group = { 0 };
+    struct group_id group = { cursor->slice };
 
     if (cursor->group > 0)
         group = queue->groups[cursor->group - 1]->group;
@@ -188,7 +206,11 @@ static struct state_key cursor_key(const struct object_cursor *cursor)
 
 static void cursor_next(struct object_cursor *cursor)
 {
-    if (++cursor->group > cursor->state->queues[cursor->queue]->group_count) {
+    const struct shard_queue *queue = cursor->state->queues[cursor->queue];
+
+    if (cursor->slice != 0 || (queue->halves != NULL && half_set_is_sliced(queue->halves)))
+        cursor->slice = half_slice_from(queue->halves, cursor->slice + 1);
+    if (cursor->slice == 0 && ++cursor->group > queue->group_count) {
         shard_state_prefetch_behind(cursor->state, ++cursor->queue);
         cursor->group = 0;
     }
@@ -196,9 +218,14 @@ static void cursor_next(struct object_cursor *cursor)
 
 static struct object_cursor cursor_from(const struct shard_state *state, struct state_key key)
 {
-    struct object_cursor cursor = { state, 0, 0 };
+    struct object_cursor cursor = { .state = state };
+    const struct topic_id topic = { key.topic };
+    const struct shard_queue *queue = shard_state_queue(state, topic, key.queue);
 
-    cursor.queue = shard_state_queue_index(state, (struct topic_id){ key.topic }, key.queue);
+    cursor.queue = shard_state_queue_index(state, topic, key.queue);
+    /* A queue that was begun in slices goes on in slices, however few transactions are left. */
+    if (key.group != 0 && queue != NULL && queue->halves != NULL)
+        cursor.slice = half_slice_from(queue->halves, key.group);
     while (
         cursor.queue < state->queue_count && shard_state_key_compare(cursor_key(&cursor), key) < 0)
         cursor_next(&cursor);
@@ -222,13 +249,17 @@ void checkpoint_next(struct checkpoint_writer *writer, const struct shard_state 
     }
     struct object_cursor cursor = cursor_from(state, writer->at);
     while (used < writer->part_bytes && cursor_get(&cursor, &queue, &consumption)) {
-        size_t need = checkpoint_object_bytes(queue, consumption);
+        size_t need = cursor.slice != 0 ? checkpoint_slice_bytes(queue, cursor.slice)
+                                        : checkpoint_object_bytes(queue, consumption);
 
         if (used > 0 && used + need > writer->part_bytes)
             break;
         struct writer part =
             writer_behind(state, used, need, writer->part_bytes / 4, buffer, buffer_bytes);
-        checkpoint_object_encode(&part, queue, consumption);
+        if (cursor.slice != 0)
+            checkpoint_slice_encode(&part, queue, cursor.slice, true);
+        else
+            checkpoint_object_encode(&part, queue, consumption);
         ASSERT(!part.failed);
         used += part.used_bytes;
         cursor_next(&cursor);
@@ -299,6 +330,17 @@ static enum status halves_decode(
     return half_set_decode(in, state->mem, queue->next_offset, queue->halves);
 }
 
+static enum status slice_decode(struct reader *in, struct shard_state *state, struct topic_id topic,
+    uint32_t number, uint64_t *slice)
+{
+    const struct shard_queue *queue = shard_state_queue(state, topic, number);
+
+    TRY(reader_varint(in, slice));
+    if (queue == NULL || queue->halves == NULL || *slice == 0)
+        return STATUS_INVALID;
+    return half_slice_decode(in, *slice, queue->next_offset, queue->halves);
+}
+
 static enum status group_decode(struct reader *in, struct shard_state *state, struct topic_id topic,
     uint32_t number, enum consumption_form form, struct group_id *group)
 {
@@ -350,6 +392,8 @@ static enum status object_decode(
         TRY(queue_decode(in, state, topic, (uint32_t)number));
     else if (kind == OBJECT_HALVES)
         TRY(halves_decode(in, state, topic, (uint32_t)number));
+    else if (kind == OBJECT_SLICE)
+        TRY(slice_decode(in, state, topic, (uint32_t)number, &group.value));
     else if (kind >= OBJECT_GROUP && kind <= OBJECT_LAST)
         TRY(group_decode(in, state, topic, (uint32_t)number,
             (enum consumption_form)(kind - OBJECT_GROUP), &group));

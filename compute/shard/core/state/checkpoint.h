@@ -13,6 +13,7 @@
  *   9           as 4; then the offsets that wait for a filter (offset_set.h)
  *   12          as 1, then a page of timers (timer_page.h)
  *   16          as 1, for a queue of half messages; then what half_set.h encodes
+ *   80          behind 16: slice, and that slice of its transactions. The slice is its key's group
  * Before a group that was reset stand 24:u8 and its reset_mark. Before that, a group with marks
  * (record.h) has 40:u8 and marks:u8; 4 is added to them if a mirror has copied its position.
  * Before all that, a group may have 72:u8, its `settled` and its `filtered_from`.
@@ -54,6 +55,10 @@ void checkpoint_object_encode(struct writer *out, const struct shard_queue *queu
     const struct consumption *consumption); /* NULL: the queue itself */
 size_t checkpoint_object_bytes(
     const struct shard_queue *queue, const struct consumption *consumption);
+/* The same for a slice of a queue's transactions (half_set.h). */
+void checkpoint_slice_encode(
+    struct writer *out, const struct shard_queue *queue, uint64_t slice, bool has_senders);
+size_t checkpoint_slice_bytes(const struct shard_queue *queue, uint64_t slice);
 
 /* BEGIN of checkpoint `id` (not 0), in parts of `part_bytes`. Here and below: what is longer than a
  * few bytes is in *buffer, which grows as needed and is the caller's to mem_free(). */

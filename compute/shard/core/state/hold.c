@@ -1,7 +1,7 @@
 /* See hold.h. */
 #include "compute/shard/core/state/hold.h"
 
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/state/timer_fold.h"
 
 #define ROUND_CARRIED_BYTES MIB(2)

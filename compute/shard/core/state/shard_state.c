@@ -298,6 +298,21 @@ struct consumption *shard_state_announce(
     return consumption;
 }
 
+static uint64_t slices_hash(
+    const struct shard_state *state, const struct shard_queue *queue, uint64_t hash)
+{
+    for (uint64_t slice = 0; (slice = half_slice_from(queue->halves, slice + 1)) != 0;) {
+        size_t size_bytes = checkpoint_slice_bytes(queue, slice);
+        struct writer out = writer_make(mem_alloc(state->mem, size_bytes), size_bytes);
+
+        checkpoint_slice_encode(&out, queue, slice, false);
+        ASSERT(!out.failed);
+        hash = checksum_xxh3_seeded(writer_slice(&out), hash);
+        mem_free(state->mem, out.base);
+    }
+    return hash;
+}
+
 uint64_t shard_state_hash(const struct shard_state *state)
 {
     uint64_t head[] = { state->time_ms, state->raw_bytes, state->trim, state->message_count,
@@ -333,6 +348,8 @@ uint64_t shard_state_hash(const struct shard_state *state)
             ASSERT(!out.failed);
             hash = checksum_xxh3_seeded(writer_slice(&out), hash);
         }
+        if (queue->halves != NULL && half_set_is_sliced(queue->halves))
+            hash = slices_hash(state, queue, hash);
     }
     mem_free(state->mem, buffer);
     return hash;

@@ -100,6 +100,14 @@ static enum status add_message(
     return STATUS_OK;
 }
 
+/* A transaction may come with a later part than its queue. `topic` is that of half messages. */
+static bool is_half_loaded(
+    const struct shard_state *state, struct topic_id topic, uint32_t queue, uint64_t number)
+{
+    return is_loaded(
+        state, shard_state_key(topic, queue, (struct group_id){ half_slice_of(number) }));
+}
+
 /* One more message of a queue of half messages, which opens transaction `number` or carries it. */
 static enum status add_half(struct shard_state *state, const struct record_message *message,
     uint64_t number, uint64_t position)
@@ -114,7 +122,9 @@ static enum status add_half(struct shard_state *state, const struct record_messa
     if (queue->halves == NULL)
         queue->halves = half_set_create(state->mem);
     half_set_advance(queue->halves, expected, message->offset);
-    enum status status = half_set_put(queue->halves, state->mem, number, message, position);
+    if (!is_half_loaded(state, message->topic, message->queue, number))
+        return STATUS_OK;
+    enum status status = half_set_put(queue->halves, number, message, position);
     return state->has_gap ? STATUS_OK : status; /* it may have lost the ends of many */
 }
 
@@ -550,19 +560,20 @@ static enum status fold_step(
                : STATUS_OK;
 }
 
-/* The queue of an open transaction, or NULL: it comes with a later part, or it began in a gap. */
+/* The queue of a transaction that has not ended, or NULL: the queue comes with a later part, or the
+ * transaction began in a gap. */
 static enum status fold_transaction(struct shard_state *state, struct topic_id topic,
     uint32_t number, const struct record *record, struct shard_queue **out)
 {
     struct shard_queue *queue = shard_state_queue(state, topic_half(topic), number);
+    bool is_known = is_half_loaded(state, topic_half(topic), number, record->half.number);
     bool is_open = queue != NULL && queue->halves != NULL &&
-                   half_set_find(queue->halves, record->half.number) != NULL;
+                   (is_known ? half_set_find(queue->halves, record->half.number) != NULL
+                             : record->half.number < queue->next_offset);
 
     *out = is_open ? queue : NULL;
     if (topic.value >= TOPIC_HALF_BIT)
         return STATUS_CORRUPT;
-    bool is_known =
-        is_loaded(state, shard_state_key(topic_half(topic), number, (struct group_id){ 0 }));
     return is_open || !is_known || state->has_gap ? STATUS_OK : STATUS_CORRUPT;
 }
 
@@ -594,11 +605,13 @@ static enum status fold_check(
     struct shard_queue *queue;
 
     TRY(fold_transaction(state, record->half.topic, record->half.queue, record, &queue));
-    if (queue == NULL)
+    struct half *half = queue == NULL ? NULL : half_set_find(queue->halves, record->half.number);
+    if (half == NULL)
         return STATUS_OK;
-    struct half *half = half_set_find(queue->halves, record->half.number);
     half->check_at_ms = record->half.check_at_ms;
     half->check_count = record->half.check_count;
+    if (record->half.parks && half->parked_ms == 0)
+        half_set_park(queue->halves, half, record->time_ms);
     return STATUS_OK;
 }
 

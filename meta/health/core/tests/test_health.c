@@ -172,6 +172,8 @@ static struct health_loss loss;
         "$ tidectl group show 'g' --instance shop")                                                \
     X(losing, UNREAD(0, 1000), "group.messages_lost:shop",                                         \
         "$ tidectl group show 'g' --instance shop")                                                \
+    X(parked, nodes[C2].detects[HEALTH_PARKED] = true, "transaction.parked:c2",                    \
+        "$ tidectl cluster events")                                                                \
     X(no_spare, NO_SPARE, "instance.no_spare_broker:shop",                                         \
         "$ tidectl instance update shop --spare-broker true")                                      \
     X(has_spare, (NO_SPARE, shop.spare_broker = META_SPARE_ON), "", "")                            \

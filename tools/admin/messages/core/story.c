@@ -7,6 +7,7 @@
 #include "compute/shard/core/state/order.h"
 #include "net/proto/mirror_retries.h"
 #include "tools/admin/messages/core/sort_keys.h"
+#include "net/proto/transaction.h"
 
 #define EVENTS_FIRST 16u
 
@@ -182,6 +183,7 @@ static void named_add(struct story *story, struct story_event event, const struc
         event.by = record->half.by;
     if (kind == STORY_CHECKED) {
         event.count = record->half.check_count;
+        event.by = record->half.parks ? TRANSACTION_BY_CHECKS : 0;
         event.until_ms = record->half.check_at_ms;
     }
     event_add(story, event, kind);

@@ -153,6 +153,7 @@ static const struct tool_column transaction_columns[] = {
     { "STORED", "stored", NULL },
     { "CHECKS", "checks", NULL },
     { "NEXT CHECK", "nextCheck", NULL },
+    { "PARKED UNTIL", "expires", NULL },
     { 0 },
 };
 

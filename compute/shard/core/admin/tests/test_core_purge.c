@@ -7,7 +7,7 @@
 #include "compute/shard/core/ops/core_due.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/ops/core_read.h"
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/tests/search_harness.h"
 
 #define TOPIC        7u

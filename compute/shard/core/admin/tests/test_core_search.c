@@ -2,7 +2,7 @@
  * and a part of an earlier format; it reads little, in bounded steps, and leaves the tail cached.
  * Method: a core over a log in memory, whose cache is too small for it. */
 #include "compute/shard/core/ops/core_due.h"
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/tests/search_harness.h"
 
 static struct harness h;

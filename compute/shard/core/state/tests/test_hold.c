@@ -1,6 +1,6 @@
 /* Goal: what waits holds its blocks until it was carried, and no longer. Method: near and far
  * timers on a core with its log in memory. */
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/state/hold.h"
 #include "compute/shard/core/tests/timer_harness.h"
 

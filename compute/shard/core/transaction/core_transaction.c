@@ -1,5 +1,5 @@
 /* See core_transaction.h. A record may change a half_set: no pointer into one is used behind it. */
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction_private.h"
 
 #include "base/assert.h"
 #include "compute/shard/core/admin/core_ask.h"
@@ -16,8 +16,7 @@
 
 /* ---- finding --------------------------------------------------------------------------------- */
 
-/* The next queue of half messages from *i on, of this topic or (0) of any. NULL: none. */
-static struct shard_queue *queue_next(
+struct shard_queue *core_half_queue_next(
     const struct shard_state *state, struct topic_id topic, uint32_t *i)
 {
     *i = u32_max(*i, shard_state_queue_index(state, topic_half(topic), 0));
@@ -30,12 +29,6 @@ static struct shard_queue *queue_next(
             return queue;
     }
     return NULL;
-}
-
-static struct transaction_id id_of(const struct shard_queue *queue, const struct half *half)
-{
-    return (struct transaction_id){ topic_of_half(queue->topic), queue->queue, half->number,
-        half->tag };
 }
 
 /* NULL: no such transaction ever began here. */
@@ -71,12 +64,27 @@ static enum status message_find(struct shard_core *core, const struct shard_queu
 
 static bool is_due(const struct shard_core *core, const struct half *half)
 {
-    return half->check_at_ms <= core->now_ms;
+    return (half->parked_ms != 0 || core_half_has_checks_left(core, half)) &&
+           core_half_next_check_ms(half) <= core->now_ms;
 }
 
-static bool has_checks_left(const struct shard_core *core, const struct half *half)
+/* What a poll for checks has found among the transactions that concern its gateway. */
+struct found {
+    bool has_open, has_parked;
+};
+
+static void found_note(struct found *found, const struct half *half)
 {
-    return half->check_count < core->limits.transaction_check_count;
+    *(half->parked_ms != 0 ? &found->has_parked : &found->has_open) = true;
+}
+
+/* Parked transactions keep no shard awake, and their checks write nothing. */
+static enum status poll_status(struct ask_work *work, struct found found, bool has_answer)
+{
+    work->is_no_use = work->needs_no_proof = !found.has_open;
+    if (has_answer || found.has_open)
+        return has_answer ? STATUS_OK : STATUS_IN_USE;
+    return found.has_parked ? TRANSACTION_ONLY_PARKED : STATUS_NOT_FOUND;
 }
 
 /* ---- senders --------------------------------------------------------------------------------- */
@@ -131,7 +139,8 @@ static bool may_ask(const struct shard_core *core, const struct half_set *set,
                core->limits.transaction_check_ms + report_period_ms(core);
 }
 
-/* A checkpoint does not name senders, but the half message does. Statuses as of message_find(). */
+/* Only the slices of a checkpoint name senders, but the half message does. Statuses as of
+ * message_find(). */
 static enum status sender_learn(
     struct shard_core *core, const struct shard_queue *queue, struct half *half)
 {
@@ -142,8 +151,7 @@ static enum status sender_learn(
         return STATUS_OK;
     TRY(message_find(core, queue, half, &cursor));
     TRY(record_message_peek(core_find_body(&cursor), &message));
-    half->sender = (struct half_sender){ true, message.client, message.classic.producer_group,
-        core->now_ms, core->now_ms };
+    half_learn(half, &message, core->now_ms);
     return STATUS_OK;
 }
 
@@ -160,7 +168,7 @@ struct dues {
     struct transaction_due list[TRANSACTION_DUES_MAX];
     uint32_t count;
     uint64_t load_from, load_position; /* as in struct offer */
-    bool is_open;                      /* a transaction of a sender that takes checks */
+    struct found found;                /* of the senders that take checks */
 };
 
 static void dues_add(struct dues *dues, struct transaction_due due)
@@ -181,10 +189,9 @@ static void senders_hear(
     struct half_set *set = queue->halves;
 
     listen_on(core, set);
-    for (uint32_t i = 0; i < set->count; i++) {
-        struct half *half = &set->open[i];
-        bool is_wanted = dues->senders.wants_dues && !core->is_full && is_due(core, half) &&
-                         has_checks_left(core, half);
+    for (uint32_t i = 0; i < half_set_count(set); i++) {
+        struct half *half = half_set_at(set, i);
+        bool is_wanted = dues->senders.wants_dues && !core->is_full && is_due(core, half);
         struct transaction_sender sender;
 
         if (is_wanted && sender_learn(core, queue, half) == STATUS_AGAIN &&
@@ -197,7 +204,8 @@ static void senders_hear(
             half->sender.stream_ms = core->now_ms;
         if (silence_ms(core, set, half->sender.stream_ms) < dues->senders.wait_ms)
             half->sender.heard_ms = core->now_ms;
-        dues->is_open |= sender.takes_checks;
+        if (sender.takes_checks)
+            found_note(&dues->found, half);
         if (is_wanted && sender.takes_checks)
             dues_add(dues, (struct transaction_due){ topic_of_half(queue->topic), sender.client });
     }
@@ -210,22 +218,21 @@ enum status core_ask_transaction_senders(struct shard_core *core, struct ask_wor
     const struct shard_queue *queue;
 
     TRY(transaction_senders_decode(work->request, &dues.senders));
-    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
+    for (uint32_t i = 0;
+         (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
         senders_hear(core, queue, &dues);
     for (uint32_t i = 0; i < dues.count; i++)
         transaction_due_encode(core_ask_answer(work, sizeof(dues.list[i])), &dues.list[i]);
-    if (dues.count > 0)
-        return STATUS_OK;
-    if (dues.load_position != SHARD_NO_POSITION) {
+    if (dues.count == 0 && dues.load_position != SHARD_NO_POSITION) {
         *load_from = dues.load_position + 1;
         return core_ask_load(core, work, dues.load_position);
     }
-    return dues.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
+    return poll_status(work, dues.found, dues.count > 0);
 }
 
 /* ---- records --------------------------------------------------------------------------------- */
 
-static void write_rollback(struct shard_core *core, struct transaction_id id, uint32_t by)
+void core_half_roll_back(struct shard_core *core, struct transaction_id id, uint32_t by)
 {
     (void)shard_core_write(core,
         &(struct record){ .type = RECORD_ROLLBACK,
@@ -338,6 +345,12 @@ static bool find_resend(const struct shard_core *core, struct record_message *me
     return sent_ids_find(&core->state.ids, sent_ids_key(message), now_ms) != NULL;
 }
 
+static uint32_t open_max(const struct shard_core *core)
+{
+    return (uint32_t)u64_min(core->limits.transaction_open_max,
+        shard_core_format(core) < FORMAT_LOSSES ? HALF_WHOLE_MAX : HALF_LIST_MAX);
+}
+
 enum status core_transaction_send(struct shard_core *core, struct shard_send *op)
 {
     struct record_message message = op->messages[0];
@@ -354,7 +367,7 @@ enum status core_transaction_send(struct shard_core *core, struct shard_send *op
     bool is_resend = find_resend(core, &message);
     const struct shard_queue *queue = shard_state_queue(&core->state, half.topic, op->queue);
     if (!is_resend && queue != NULL && queue->halves != NULL &&
-        queue->halves->count >= core->limits.transaction_open_max)
+        queue->halves->open.count >= open_max(core))
         return STATUS_IN_USE;
     enum status status = core_send(core, &half);
     half.topic = op->topic;
@@ -374,7 +387,7 @@ static enum status commit(struct shard_core *core, struct ask_work *work,
     if (status == STATUS_AGAIN)
         return core_ask_load(core, work, half->position);
     if (status == STATUS_NOT_FOUND) {
-        write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+        core_half_roll_back(core, core_half_id(queue, half), TRANSACTION_BY_LOSS);
         return STATUS_CONFLICT;
     }
     TRY(status);
@@ -402,10 +415,12 @@ enum status core_ask_transaction_end(struct shard_core *core, struct ask_work *w
     if (queue == NULL)
         return STATUS_NOT_FOUND;
     const struct half *half = half_set_find(queue->halves, end.id.number);
+    if (half != NULL && half->parked_ms != 0 && end.is_commit && BUG(core, late_commit_refused))
+        return STATUS_CONFLICT;
     if (half != NULL && end.is_commit)
         return commit(core, work, queue, half, end.by);
     if (half != NULL) {
-        write_rollback(core, end.id, end.by);
+        core_half_roll_back(core, end.id, end.by);
         return STATUS_OK;
     }
     enum half_outcome outcome = half_set_outcome(queue->halves, end.id.number, queue->next_offset);
@@ -427,7 +442,8 @@ struct offer {
     uint64_t size_bytes;
     uint64_t load_from;     /* this ask has tried the blocks below it */
     uint64_t load_position; /* of the first behind them that is due, and not in memory */
-    bool is_open;           /* some transaction of the topic and group */
+    struct found found;     /* of the topic and group */
+    bool has_written;
 };
 
 static bool offer_is_full(const struct offer *offer)
@@ -436,7 +452,7 @@ static bool offer_is_full(const struct offer *offer)
 }
 
 static void offer_one(struct shard_core *core, struct ask_work *work, struct offer *offer,
-    struct transaction_check check)
+    struct half *half, struct transaction_check check)
 {
     struct writer *out = core_ask_answer(work, transaction_check_bytes(&check));
     uint64_t interval_ms = core->limits.transaction_check_ms;
@@ -445,40 +461,56 @@ static void offer_one(struct shard_core *core, struct ask_work *work, struct off
     transaction_check_encode(out, &check);
     offer->count++;
     offer->size_bytes += check.message.size_bytes;
+    if (half->parked_ms != 0) {
+        half->sender.again_ms = core->now_ms + TRANSACTION_SLOW_INTERVALS * interval_ms;
+        return;
+    }
     if (BUG(core, unheard_checks_count))
         count++;
     write_check(
         core, check.id, core->now_ms + (BUG(core, checks_without_pause) ? 0 : interval_ms), count);
 }
 
-/* One whose block cannot be read holds up no other. */
+/* IN_USE: only its sender may be asked yet. DENIED: it is of another group. Else as message_find().
+ * After NOT_FOUND it has been rolled back. */
+static enum status offer_half(struct shard_core *core, struct ask_work *work,
+    const struct shard_queue *queue, struct half *half, struct offer *offer)
+{
+    struct message_cursor cursor;
+    enum status status = sender_learn(core, queue, half);
+
+    if (status == STATUS_OK && !is_of_group(core, half, offer->group))
+        return STATUS_DENIED;
+    if (status == STATUS_OK && !may_ask(core, queue->halves, half, offer->client))
+        return STATUS_IN_USE;
+    if (status == STATUS_OK)
+        status = message_find(core, queue, half, &cursor);
+    if (status == STATUS_AGAIN && half->position >= offer->load_from)
+        offer->load_position = u64_min(offer->load_position, half->position);
+    offer->has_written |= status == STATUS_NOT_FOUND;
+    if (status == STATUS_NOT_FOUND)
+        core_half_roll_back(core, core_half_id(queue, half), TRANSACTION_BY_LOSS);
+    if (status == STATUS_OK)
+        offer_one(core, work, offer, half,
+            (struct transaction_check){
+                core_half_id(queue, half), half->check_count + 1, core_find_body(&cursor) });
+    return status;
+}
+
+/* One whose block cannot be read holds up no other. After a rollback, the next one takes its index
+ * and waits a round. */
 static void offer_queue(struct shard_core *core, struct ask_work *work,
     const struct shard_queue *queue, struct offer *offer)
 {
     listen_on(core, queue->halves);
-    for (uint32_t i = 0; i < queue->halves->count && !offer_is_full(offer); i++) {
-        struct half *half = &queue->halves->open[i];
-        struct message_cursor cursor;
+    for (uint32_t i = 0; i < half_set_count(queue->halves) && !offer_is_full(offer); i++) {
+        struct half *half = half_set_at(queue->halves, i);
 
         if (!is_of_group(core, half, offer->group))
             continue;
-        offer->is_open = true;
-        if (!is_due(core, half) || !has_checks_left(core, half))
-            continue;
-        enum status status = sender_learn(core, queue, half);
-        if (status == STATUS_OK && (!is_of_group(core, half, offer->group) ||
-                                       !may_ask(core, queue->halves, half, offer->client)))
-            continue;
-        if (status == STATUS_OK)
-            status = message_find(core, queue, half, &cursor);
-        if (status == STATUS_AGAIN && half->position >= offer->load_from)
-            offer->load_position = u64_min(offer->load_position, half->position);
-        else if (status == STATUS_NOT_FOUND) /* the next takes its index, and waits a round */
-            write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
-        else if (status == STATUS_OK)
-            offer_one(core, work, offer,
-                (struct transaction_check){
-                    id_of(queue, half), half->check_count + 1, core_find_body(&cursor) });
+        found_note(&offer->found, half);
+        if (is_due(core, half))
+            (void)offer_half(core, work, queue, half, offer);
     }
 }
 
@@ -503,15 +535,65 @@ enum status core_ask_transaction_check(struct shard_core *core, struct ask_work 
         return STATUS_INVALID;
     if (core->is_full)
         return STATUS_FULL; /* no commit would be taken: checks would be used up for nothing */
-    for (uint32_t i = 0; (queue = queue_next(&core->state, topic, &i)) != NULL;)
+    for (uint32_t i = 0; (queue = core_half_queue_next(&core->state, topic, &i)) != NULL;)
         offer_queue(core, work, queue, &offer);
-    if (offer.count > 0)
-        return STATUS_OK;
-    if (offer.load_position != SHARD_NO_POSITION) {
+    if (offer.count == 0 && offer.load_position != SHARD_NO_POSITION) {
         *load_from = offer.load_position + 1; /* the core remembers one unreadable block only */
         return core_ask_load(core, work, offer.load_position);
     }
-    return offer.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
+    offer.found.has_open |= offer.has_written;
+    return poll_status(work, offer.found, offer.count > 0);
+}
+
+/* Returns false if the greeting cannot pass a transaction yet. The gateway continues behind the
+ * last check that it gets, so none may be left out before that. */
+static bool greet_queue(struct shard_core *core, struct ask_work *work,
+    const struct shard_queue *queue, const struct transaction_greeting *greeting,
+    struct offer *offer)
+{
+    const struct half_list *parked = &queue->halves->parked;
+    bool is_first = topic_of_half(queue->topic).value == greeting->from.topic.value &&
+                    queue->queue == greeting->from.queue;
+
+    listen_on(core, queue->halves);
+    for (uint32_t i = is_first ? half_list_index(parked, greeting->from.number) : 0;
+         i < parked->count;) {
+        enum status status = offer_half(core, work, queue, &parked->at[i], offer);
+
+        if (offer_is_full(offer) || offer->load_position != SHARD_NO_POSITION ||
+            (status == STATUS_AGAIN && offer->count > 0) ||
+            (status == STATUS_IN_USE && greeting->is_patient))
+            return false;
+        i += status != STATUS_NOT_FOUND;
+    }
+    return true;
+}
+
+enum status core_ask_transaction_greet(struct shard_core *core, struct ask_work *work)
+{
+    uint64_t *load_from = (uint64_t *)core_ask_state(work, sizeof(*load_from));
+    struct offer offer = { .load_from = *load_from, .load_position = SHARD_NO_POSITION };
+    struct transaction_greeting greeting;
+    const struct shard_queue *queue;
+
+    TRY(transaction_greeting_decode(work->request, &greeting));
+    if (core->is_full)
+        return STATUS_FULL;
+    offer.client = greeting.client;
+    offer.group = greeting.group;
+    offer.count_max = greeting.count_max;
+    uint32_t i =
+        shard_state_queue_index(&core->state, topic_half(greeting.from.topic), greeting.from.queue);
+    while ((queue = core_half_queue_next(&core->state, greeting.topic, &i)) != NULL &&
+           greet_queue(core, work, queue, &greeting, &offer))
+        continue;
+    if (offer.count > 0)
+        return STATUS_OK;
+    if (offer.load_position != SHARD_NO_POSITION) {
+        *load_from = offer.load_position + 1;
+        return core_ask_load(core, work, offer.load_position);
+    }
+    return queue != NULL ? STATUS_IN_USE : STATUS_NOT_FOUND;
 }
 
 struct group_dues {
@@ -519,7 +601,7 @@ struct group_dues {
     struct transaction_group_due list[TRANSACTION_DUES_MAX];
     uint32_t count;
     uint64_t load_from, load_position; /* as in struct offer */
-    bool is_open;                      /* a transaction that is, or may be, of one of the groups */
+    struct found found;                /* that are, or may be, of one of the groups */
     bool has_written;
 };
 
@@ -545,26 +627,26 @@ static void members_hear(
     struct half_set *set = queue->halves;
 
     listen_on(core, set);
-    for (uint32_t i = 0; i < set->count; i++) {
-        struct half *half = &set->open[i];
+    for (uint32_t i = 0; i < half_set_count(set); i++) {
+        struct half *half = half_set_at(set, i);
         enum status status = sender_learn(core, queue, half);
         struct transaction_member member;
 
         if (status == STATUS_AGAIN && half->position >= dues->load_from)
             dues->load_position = u64_min(dues->load_position, half->position);
-        dues->is_open |= status != STATUS_OK;
+        if (status != STATUS_OK)
+            found_note(&dues->found, half);
         if (status == STATUS_NOT_FOUND && !core->is_full) {
-            write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+            core_half_roll_back(core, core_half_id(queue, half), TRANSACTION_BY_LOSS);
             dues->has_written = true;
         }
         if (status != STATUS_OK || !transaction_members_find(dues->members, half->sender.group,
                                        half->sender.client, &member))
             continue;
-        dues->is_open = true;
+        found_note(&dues->found, half);
         if (member.client != 0)
             half->sender.heard_ms = core->now_ms;
-        if (!core->is_full && is_due(core, half) && has_checks_left(core, half) &&
-            may_ask(core, set, half, member.client))
+        if (!core->is_full && is_due(core, half) && may_ask(core, set, half, member.client))
             group_dues_add(
                 dues, (struct transaction_group_due){ topic_of_half(queue->topic), member });
     }
@@ -580,23 +662,25 @@ enum status core_ask_transaction_members(struct shard_core *core, struct ask_wor
 
     if (work->request.size_bytes % TRANSACTION_MEMBER_BYTES != 0)
         return STATUS_INVALID;
-    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
+    for (uint32_t i = 0;
+         (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
         members_hear(core, queue, &dues);
     for (uint32_t i = 0; i < dues.count; i++)
         transaction_group_due_encode(core_ask_answer(work, sizeof(dues.list[i])), &dues.list[i]);
-    if (dues.count > 0 || dues.has_written)
+    if (dues.has_written)
         return STATUS_OK;
-    if (dues.load_position != SHARD_NO_POSITION) {
+    if (dues.count == 0 && dues.load_position != SHARD_NO_POSITION) {
         *load_from = dues.load_position + 1;
         return core_ask_load(core, work, dues.load_position);
     }
-    return dues.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
+    return poll_status(work, dues.found, dues.count > 0);
 }
 
 /* The last check has a whole interval for its answer, however long it was on its way. */
 enum status core_ask_transaction_checked(struct shard_core *core, struct ask_work *work)
 {
     struct reader in = { work->request };
+    struct found found = { 0 };
 
     for (uint32_t i = 0; i < TRANSACTION_CHECKS_MAX && reader_left(&in) > 0; i++) {
         struct transaction_check check;
@@ -605,81 +689,25 @@ enum status core_ask_transaction_checked(struct shard_core *core, struct ask_wor
         const struct shard_queue *queue = queue_of(core, &check.id);
         const struct half *half =
             queue == NULL ? NULL : half_set_find(queue->halves, check.id.number);
+        found.has_open |= half == NULL || half->parked_ms == 0;
         if (half != NULL && check.attempt != half->check_count + 1)
             continue; /* it was counted */
         core->transactions.check_count++;
-        if (half == NULL)
+        if (half == NULL || half->parked_ms != 0)
             continue;
         bool is_last = check.attempt >= core->limits.transaction_check_count;
         write_check(core, check.id,
             is_last ? core->now_ms + core->limits.transaction_check_ms : half->check_at_ms,
             check.attempt);
     }
-    return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
-}
-
-static void answer_open(
-    struct ask_work *work, const struct shard_queue *queue, const struct half *half)
-{
-    transaction_open_encode(core_ask_answer(work, TRANSACTION_OPEN_BYTES_MAX),
-        &(struct transaction_open){ id_of(queue, half), half->stored_ms, half->check_at_ms,
-            half->check_count, bytes_make(half->id, half->id_bytes) });
-}
-
-static bool is_hopeless(const struct shard_core *core, const struct half *half)
-{
-    return is_due(core, half) && !has_checks_left(core, half) && !core->is_full;
-}
-
-enum status core_ask_transaction_give_up(struct shard_core *core, struct ask_work *work)
-{
-    const struct shard_queue *queue;
-    uint32_t count = 0;
-
-    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
-        for (uint32_t k = 0; k < queue->halves->count && count < TRANSACTION_LINES_MAX;) {
-            const struct half *half = &queue->halves->open[k];
-
-            if (!is_hopeless(core, half)) {
-                k++;
-                continue;
-            }
-            answer_open(work, queue, half);
-            write_rollback(core, id_of(queue, half), TRANSACTION_BY_CHECKS);
-            count++;
-        }
-    }
-    return count > 0 ? STATUS_OK : STATUS_NOT_FOUND;
+    return reader_left(&in) == 0 ? poll_status(work, found, true) : STATUS_INVALID;
 }
 
 /* ---- what is open ---------------------------------------------------------------------------- */
 
-enum status core_ask_transaction_list(struct shard_core *core, struct ask_work *work)
-{
-    const struct shard_queue *queue;
-    struct transaction_list list;
-    uint32_t count = 0;
-
-    TRY(transaction_list_decode(work->request, &list));
-    struct topic_id from = topic_half(list.from.topic);
-    for (uint32_t i = shard_state_queue_index(&core->state, from, list.from.queue);
-        (queue = queue_next(&core->state, list.topic, &i)) != NULL;) {
-        bool is_first = queue->topic.value == from.value && queue->queue == list.from.queue;
-
-        for (uint32_t k = is_first ? half_set_index(queue->halves, list.from.number) : 0;
-            k < queue->halves->count && count < TRANSACTION_LINES_MAX; k++) {
-            if (list.from.tag != 0 && queue->halves->open[k].tag != list.from.tag)
-                continue;
-            answer_open(work, queue, &queue->halves->open[k]);
-            count++;
-        }
-    }
-    return STATUS_OK;
-}
-
 bool core_transaction_is_used(const struct shard_state *state)
 {
-    return queue_next(state, (struct topic_id){ 0 }, &(uint32_t){ 0 }) != NULL;
+    return core_half_queue_next(state, (struct topic_id){ 0 }, &(uint32_t){ 0 }) != NULL;
 }
 
 void core_transaction_tally(struct shard_core *core, struct shard_transactions *sum)
@@ -691,74 +719,74 @@ void core_transaction_tally(struct shard_core *core, struct shard_transactions *
     sum->rollback_count += core->transactions.rollback_count;
     sum->check_count += core->transactions.check_count;
     core->transactions = (struct shard_transactions){ 0 };
-    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+    for (uint32_t i = 0;
+         (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        const struct half_list *open = &queue->halves->open;
+
         if (!shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false)) /* it takes reports */
             listen_on(core, queue->halves);
-        sum->open_count += queue->halves->count;
-        for (uint32_t k = 0; k < queue->halves->count; k++) {
-            const struct half *half = &queue->halves->open[k];
+        sum->open_count += open->count;
+        sum->parked_count += queue->halves->parked.count;
+        for (uint32_t k = 0; k < open->count; k++) {
+            const struct half *half = &open->at[k];
 
-            sum->hopeless_count += is_hopeless(core, half);
+            sum->hopeless_count += core_half_is_hopeless(core, half);
             sum->oldest_ms =
                 u64_max(sum->oldest_ms, core->now_ms - u64_min(core->now_ms, half->stored_ms));
         }
     }
+    sum->hopeless_count += core_transaction_expiry_ms(core) <= core->now_ms;
 }
 
 /* ---- retention ------------------------------------------------------------------------------- */
 
-uint64_t core_transaction_lowest(const struct shard_state *state)
+/* Returns the queue of the transaction whose message lies in the lowest block, or NULL. */
+static const struct shard_queue *find_lowest(
+    const struct shard_state *state, const struct half **lowest)
 {
-    const struct shard_queue *queue;
-    uint64_t lowest = UINT64_MAX;
+    const struct shard_queue *queue, *found = NULL;
 
-    for (uint32_t i = 0; (queue = queue_next(state, (struct topic_id){ 0 }, &i)) != NULL;) {
-        for (uint32_t k = 0; k < queue->halves->count; k++)
-            lowest = u64_min(lowest, queue->halves->open[k].position);
+    *lowest = NULL;
+    for (uint32_t i = 0;
+         (queue = core_half_queue_next(state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        const struct half *half = half_set_lowest(queue->halves);
+
+        if (half != NULL && (*lowest == NULL || half->position < (*lowest)->position)) {
+            *lowest = half;
+            found = queue;
+        }
     }
-    return lowest;
+    return found;
 }
 
-/* Those that lie in one block, which is in memory or lost. */
-static enum status carry_queue(
-    struct shard_core *core, const struct shard_queue *queue, uint64_t position, uint32_t *left)
+uint64_t core_transaction_lowest(const struct shard_state *state)
 {
-    for (uint32_t k = 0; k < queue->halves->count && *left > 0; k++) {
-        const struct half *half = &queue->halves->open[k];
-        struct message_cursor cursor;
+    const struct half *half;
 
-        if (half->position != position)
-            continue;
-        enum status status = message_find(core, queue, half, &cursor);
-        --*left;
-        if (status == STATUS_NOT_FOUND) {
-            write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
-            continue;
-        }
-        TRY(status);
-        TRY(write_again(core, &cursor,
-            &(struct record){ .type = RECORD_HALF, .half = { .number = half->number } }));
-    }
-    return STATUS_OK;
+    return find_lowest(state, &half) == NULL ? UINT64_MAX : half->position;
 }
 
 enum status core_transaction_carry(struct shard_core *core, uint64_t end, uint64_t *load_position)
 {
-    const struct shard_queue *queue;
-    uint64_t position;
-
     *load_position = SHARD_NO_POSITION;
-    for (uint32_t left = CARRY_MAX; (position = core_transaction_lowest(&core->state)) < end;) {
+    for (uint32_t left = CARRY_MAX;; left--) {
+        const struct half *half;
+        const struct shard_queue *queue = find_lowest(&core->state, &half);
+        struct message_cursor cursor;
+
+        if (queue == NULL || half->position >= end)
+            return STATUS_OK;
         if (left == 0)
             return STATUS_AGAIN;
-        for (uint32_t i = 0;
-            (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
-            enum status status = carry_queue(core, queue, position, &left);
-
-            if (status == STATUS_AGAIN)
-                *load_position = position;
-            TRY(status);
+        enum status status = message_find(core, queue, half, &cursor);
+        if (status == STATUS_NOT_FOUND) {
+            core_half_roll_back(core, core_half_id(queue, half), TRANSACTION_BY_LOSS);
+            continue;
         }
+        if (status == STATUS_AGAIN)
+            *load_position = half->position;
+        TRY(status);
+        TRY(write_again(core, &cursor,
+            &(struct record){ .type = RECORD_HALF, .half = { .number = half->number } }));
     }
-    return STATUS_OK;
 }

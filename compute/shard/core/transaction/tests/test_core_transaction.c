@@ -3,9 +3,10 @@
  * after each test a replay has to give the same state. */
 #include <criterion/criterion.h>
 
+#include "base/prng.h"
 #include "base/text.h"
 #include "compute/shard/core/admin/core_tally.h"
-#include "compute/shard/core/ops/core_transaction.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define TOPIC 5
@@ -229,6 +230,234 @@ Test(core_transaction, only_checks_that_arrived_count)
     cr_assert_eq(end(a, true), STATUS_CONFLICT);
     cr_assert_eq(fetch(&check), STATUS_NOT_FOUND);
 }
+
+/* ---- parking --------------------------------------------------------------------------------- */
+
+#define SLOW_MS (TRANSACTION_SLOW_INTERVALS * 30000u)
+
+/* Uses up the checks of all open transactions, and parks them. */
+static void park_all(void)
+{
+    struct transaction_check check;
+    uint8_t bytes[20];
+    struct writer request = writer_make(bytes, sizeof(bytes));
+
+    writer_u64_le(&request, TOPIC);
+    writer_u32_le(&request, TRANSACTION_CHECKS_MAX);
+    writer_u64_le(&request, sender);
+    format = FORMAT_LOSSES;
+    for (int round = 0; round < 2; round++) {
+        struct reader in;
+        uint8_t kept[TRANSACTION_CHECKS_MAX * 64];
+
+        h.now_ms += 30000;
+        while (
+            harness_ask(&h, ASK_TRANSACTION_CHECK, writer_slice(&request), &in.rest) == STATUS_OK) {
+            struct writer out = writer_make(kept, sizeof(kept));
+
+            while (transaction_check_decode(&in, &check) == STATUS_OK) {
+                check.message = BYTES_NONE;
+                transaction_check_encode(&out, &check);
+            }
+            cr_assert_eq(
+                harness_ask(&h, ASK_TRANSACTION_CHECKED, writer_slice(&out), &in.rest), STATUS_OK);
+        }
+    }
+    h.now_ms += 30000;
+    cr_assert_eq(give_up(), STATUS_OK);
+}
+
+static struct shard_transactions tally(void)
+{
+    struct shard_transactions sum = { 0 };
+
+    shard_core_time(&h.core, h.now_ms);
+    core_transaction_tally(&h.core, &sum);
+    return sum;
+}
+
+/* Returns the status of a greeting, and the number of its first check. */
+static enum status greet(struct transaction_greeting greeting, uint64_t *number)
+{
+    uint8_t bytes[TRANSACTION_GREETING_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct transaction_check check;
+    struct reader in;
+
+    greeting.count_max = 1;
+    transaction_greeting_encode(&out, &greeting);
+    TRY(harness_ask(&h, ASK_TRANSACTION_GREET, writer_slice(&out), &in.rest));
+    TRY(transaction_check_decode(&in, &check));
+    *number = check.id.number;
+    return STATUS_OK;
+}
+
+Test(core_transaction, a_parked_one_can_still_end_either_way)
+{
+    const struct transaction_id a = half("a"), b = half("b");
+
+    park_all();
+    cr_expect_str_eq(received(), "");
+    take_over();
+    cr_expect(tally().open_count == 0 && tally().parked_count == 2 && tally().hopeless_count == 0);
+    cr_expect_eq(end(a, true), STATUS_OK);
+    cr_expect_eq(end(b, false), STATUS_OK);
+    cr_expect_eq(end(b, true), STATUS_CONFLICT);
+    cr_expect_str_eq(received(), "a");
+}
+
+Test(core_transaction, checks_of_a_parked_one_are_rare_and_write_nothing)
+{
+    struct transaction_check check;
+
+    (void)half("a");
+    park_all();
+    harness_flush(&h);
+    uint64_t block_count = h.block_count;
+    for (int i = 0; i < 3; i++) {
+        h.now_ms += SLOW_MS - 1;
+        cr_assert_eq(fetch(&check), TRANSACTION_ONLY_PARKED);
+        h.now_ms += 1;
+        cr_assert_eq(fetch(&check), STATUS_OK);
+        arrived(check);
+    }
+    harness_flush(&h);
+    cr_expect_eq(h.block_count, block_count);
+    cr_expect_eq(give_up(), STATUS_NOT_FOUND);
+}
+
+Test(core_transaction, a_parked_one_expires_a_retention_later)
+{
+    const struct transaction_id a = half("a");
+
+    park_all();
+    h.core.retention_ms = 100000;
+    h.now_ms += 99999;
+    cr_expect_eq(tally().hopeless_count, 0);
+    cr_expect_eq(give_up(), STATUS_NOT_FOUND);
+    h.now_ms += 1;
+    cr_expect_eq(tally().hopeless_count, 1);
+    struct transaction_open line;
+    struct reader in;
+    cr_assert_eq(harness_ask(&h, ASK_TRANSACTION_GIVE_UP, BYTES_NONE, &in.rest), STATUS_OK);
+    cr_assert_eq(transaction_open_decode(&in, &line), STATUS_OK);
+    cr_expect(line.stage == TRANSACTION_EXPIRED && bytes_equal_text(line.message_id, "a"));
+    cr_expect_eq(end(a, true), STATUS_CONFLICT);
+}
+
+Test(core_transaction, parked_ones_refuse_no_send_and_the_oldest_expires_at_their_limit)
+{
+    h.core.limits.transaction_open_max = 2;
+    h.core.limits.transaction_parked_max = 3;
+    const struct transaction_id a = half("a"), b = half("b");
+    park_all();
+    uint64_t memory_bytes = shard_state_memory(&h.core.state);
+    const struct transaction_id c = half("c"), d = half("d");
+    park_all();
+    cr_expect_eq(tally().parked_count, 3);
+    cr_expect_lt(shard_state_memory(&h.core.state), memory_bytes + 2 * sizeof(struct half) + 512);
+    cr_expect_eq(end(a, true), STATUS_CONFLICT);
+    h.core.limits.transaction_parked_max = 2;
+    cr_expect_eq(tally().hopeless_count, 1);
+    cr_expect_eq(give_up(), STATUS_OK);
+    cr_expect_eq(end(b, true), STATUS_CONFLICT);
+    cr_expect(end(c, true) == STATUS_OK && end(d, true) == STATUS_OK);
+}
+
+Test(core_transaction, a_parked_one_is_carried_over_a_trim)
+{
+    const struct transaction_id a = half("a");
+    uint64_t position;
+
+    park_all();
+    harness_flush(&h);
+    uint64_t tail = h.block_count;
+    while (core_transaction_carry(&h.core, tail, &position) == STATUS_AGAIN)
+        harness_load(&h, position);
+    shard_core_trim(&h.core, tail);
+    take_over();
+    cr_expect_eq(tally().parked_count, 1);
+    cr_expect_eq(end(a, true), STATUS_OK);
+    cr_expect_str_eq(received(), "a");
+}
+
+Test(core_transaction, a_greeting_waits_for_the_sender_and_then_offers_each_parked_one)
+{
+    struct transaction_greeting greeting = { .client = UINT64_C(1) << 40, .is_patient = true };
+    uint64_t number;
+
+    sender = 7;
+    const struct transaction_id a = half("a"), b = half("b");
+    park_all();
+    (void)half("c");
+    cr_expect_eq(greet(greeting, &number), STATUS_IN_USE);
+    cr_expect_eq(greet((struct transaction_greeting){ .client = greeting.client }, &number),
+        STATUS_NOT_FOUND);
+    for (int second = 0; second < 31; second++, h.now_ms += 1000)
+        (void)tally();
+    cr_expect_eq(greet((struct transaction_greeting){ .group = 9 }, &number), STATUS_NOT_FOUND);
+    cr_assert(greet(greeting, &number) == STATUS_OK && number == a.number);
+    greeting.from = b;
+    cr_assert(greet(greeting, &number) == STATUS_OK && number == b.number);
+    greeting.from.number++;
+    cr_expect_eq(greet(greeting, &number), STATUS_NOT_FOUND, "the open one has its own checks");
+}
+
+/* Each part of the checkpoint is one slice, and transactions change on both sides of it. */
+Test(core_transaction, many_change_amid_a_checkpoint_in_slices)
+{
+    static struct transaction_id ids[110000];
+    const uint32_t parked_count = 3000, first_count = 103000;
+    uint32_t count = 0, committed = 0;
+    struct prng prng;
+    char name[16];
+
+    prng_init(&prng, 1);
+    format = FORMAT_LOSSES;
+    h.core.limits.transaction_open_max = 100000;
+    for (; count < first_count; count++) {
+        (void)text_format(name, sizeof(name), "m%u", count);
+        if (count == parked_count)
+            park_all();
+        ids[count] = half(name);
+        if (count % 1000 == 0)
+            harness_flush(&h);
+    }
+    cr_assert_eq(try_half(TOPIC, "one more", 0, &ids[count]), STATUS_IN_USE);
+    h.core.limits.transaction_open_max = 200000;
+    while (!shard_core_checkpoint_step(&h.core)) {
+        for (int i = 0; i < 5; i++, count++) {
+            (void)end(ids[1 + prng_below(&prng, i == 0 ? parked_count : count - 1)], false);
+            (void)text_format(name, sizeof(name), "m%u", count);
+            ids[count] = half(name);
+        }
+        committed += end(ids[1 + prng_below(&prng, count - 1)], true) == STATUS_OK;
+        harness_flush(&h);
+    }
+    cr_assert_gt(committed, 50);
+    h.checkpoint = 1 + h.core.checkpoint_begin;
+    take_over();
+    cr_expect_gt(tally().open_count, 99000);
+    cr_expect_eq(end(ids[0], true), STATUS_OK);
+}
+
+Test(core_transaction, the_last_parked_one_ends_behind_the_head_of_its_queue)
+{
+    const struct transaction_id a = half("a");
+
+    park_all();
+    const struct transaction_id b = half("b");
+    for (int step = 0; !shard_core_checkpoint_step(&h.core); step++) {
+        if (step == 1)
+            cr_assert_eq(end(a, false), STATUS_OK);
+    }
+    h.checkpoint = 1 + h.core.checkpoint_begin;
+    take_over();
+    cr_expect_eq(end(a, true), STATUS_CONFLICT);
+    cr_expect_eq(end(b, true), STATUS_OK);
+}
+
+/* ---- other checks ---------------------------------------------------------------------------- */
 
 Test(core_transaction, a_message_names_its_first_check_and_time_is_set_back)
 {
