@@ -7,7 +7,8 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.clients("5.5.1 cpp", slow="4.9.8 go")
 POISON = {"failures": "1000000"}
-CHANGES = {"reset": lambda name: ("group", "reset", name, "--to", "latest", "--yes"), "purge": lambda name: ("topic", "purge", name, "--yes")}
+CHANGES = {"reset": lambda name: ("group", "reset", name, "--to", "latest", "--yes"),
+           "purge": lambda name: ("topic", "purge", name, "--yes")}
 
 
 def drafts(case, count, properties=None):

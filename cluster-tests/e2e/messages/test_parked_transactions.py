@@ -25,8 +25,11 @@ def park(case, producer, count):
     """The producer's checker answers that it does not know. All messages go to one queue."""
     before = {line["transactionId"] for line in listed(case.cluster)["transactions"]}
     sent = producer.send(case.drafts(count), "transaction")
-    wait_until(lambda: sum(line["parked"] and line["transactionId"] not in before for line in listed(case.cluster)["transactions"]) == count,
-               lambda: listed(case.cluster))
+
+    def newly_parked():
+        return {line["transactionId"] for line in listed(case.cluster)["transactions"] if line["parked"]} - before
+
+    wait_until(lambda: len(newly_parked()) == count, lambda: listed(case.cluster))
     return sent
 
 

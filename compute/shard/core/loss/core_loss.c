@@ -79,9 +79,9 @@ static void place_in(struct shard_core *core, const struct shard_queue *queue)
 
         if ((account->traits & (LOSS_RECEIVES | LOSS_COMMITS)) == LOSS_RECEIVES &&
             shard_state_group(queue, account->group) == NULL)
-            (void)shard_core_write(core,
-                &(struct record){ .type = RECORD_OFFSET,
-                    .offset = { account->group, queue->topic, queue->queue, queue->min_offset } });
+            (void)shard_core_write(core, &(struct record){ .type = RECORD_OFFSET,
+                                             .offset = { account->group, queue->topic, queue->queue,
+                                                 queue->min_offset, false } });
     }
 }
 

@@ -219,7 +219,7 @@ enum status core_ask_transaction_senders(struct shard_core *core, struct ask_wor
 
     TRY(transaction_senders_decode(work->request, &dues.senders));
     for (uint32_t i = 0;
-         (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
+        (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
         senders_hear(core, queue, &dues);
     for (uint32_t i = 0; i < dues.count; i++)
         transaction_due_encode(core_ask_answer(work, sizeof(dues.list[i])), &dues.list[i]);
@@ -557,7 +557,7 @@ static bool greet_queue(struct shard_core *core, struct ask_work *work,
 
     listen_on(core, queue->halves);
     for (uint32_t i = is_first ? half_list_index(parked, greeting->from.number) : 0;
-         i < parked->count;) {
+        i < parked->count;) {
         enum status status = offer_half(core, work, queue, &parked->at[i], offer);
 
         if (offer_is_full(offer) || offer->load_position != SHARD_NO_POSITION ||
@@ -663,7 +663,7 @@ enum status core_ask_transaction_members(struct shard_core *core, struct ask_wor
     if (work->request.size_bytes % TRANSACTION_MEMBER_BYTES != 0)
         return STATUS_INVALID;
     for (uint32_t i = 0;
-         (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
+        (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
         members_hear(core, queue, &dues);
     for (uint32_t i = 0; i < dues.count; i++)
         transaction_group_due_encode(core_ask_answer(work, sizeof(dues.list[i])), &dues.list[i]);
@@ -720,7 +720,7 @@ void core_transaction_tally(struct shard_core *core, struct shard_transactions *
     sum->check_count += core->transactions.check_count;
     core->transactions = (struct shard_transactions){ 0 };
     for (uint32_t i = 0;
-         (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        (queue = core_half_queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
         const struct half_list *open = &queue->halves->open;
 
         if (!shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false)) /* it takes reports */
@@ -748,7 +748,7 @@ static const struct shard_queue *find_lowest(
 
     *lowest = NULL;
     for (uint32_t i = 0;
-         (queue = core_half_queue_next(state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        (queue = core_half_queue_next(state, (struct topic_id){ 0 }, &i)) != NULL;) {
         const struct half *half = half_set_lowest(queue->halves);
 
         if (half != NULL && (*lowest == NULL || half->position < (*lowest)->position)) {

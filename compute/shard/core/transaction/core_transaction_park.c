@@ -82,7 +82,7 @@ static void expire_queue(
 {
     const struct half_list *parked = &queue->halves->parked;
 
-    for (uint32_t k = 0; k<parked->count && * left> 0;) {
+    for (uint32_t k = 0; k < parked->count && *left > 0;) {
         if (expires_ms(core, parked->at[k].parked_ms) > core->now_ms) {
             k++;
             continue;
@@ -113,7 +113,7 @@ static void give_up_queue(struct shard_core *core, struct ask_work *work,
 {
     const struct half_list *open = &queue->halves->open;
 
-    for (uint32_t k = 0; k<open->count && * left> 0;) {
+    for (uint32_t k = 0; k < open->count && *left > 0;) {
         const struct half *half = &open->at[k];
         const struct transaction_id id = core_half_id(queue, half);
 
@@ -162,13 +162,13 @@ enum status core_ask_transaction_list(struct shard_core *core, struct ask_work *
     TRY(transaction_list_decode(work->request, &list));
     struct topic_id from = topic_half(list.from.topic);
     for (uint32_t i = shard_state_queue_index(&core->state, from, list.from.queue);
-         (queue = core_half_queue_next(&core->state, list.topic, &i)) != NULL;) {
+        (queue = core_half_queue_next(&core->state, list.topic, &i)) != NULL;) {
         bool is_first = queue->topic.value == from.value && queue->queue == list.from.queue;
 
         for (const struct half *half =
                  half_set_from(queue->halves, is_first ? list.from.number : 0);
-             half != NULL && count < TRANSACTION_LINES_MAX;
-             half = half_set_from(queue->halves, half->number + 1)) {
+            half != NULL && count < TRANSACTION_LINES_MAX;
+            half = half_set_from(queue->halves, half->number + 1)) {
             if (list.from.tag != 0 && half->tag != list.from.tag)
                 continue;
             answer_line(core, work, queue, half,
