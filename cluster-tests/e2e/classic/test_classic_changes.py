@@ -49,7 +49,7 @@ def test_stuck(case, change, behind):
 @pytest.mark.clients("5.5.1")
 def test_broadcasting_consumer_is_named(case):
     case.create_topic()
-    consumer = case.consumer(settings={"MessageModel": "BROADCASTING"})
+    consumer = case.consumer(settings={"MessageModel": "BROADCASTING", "ConsumeFromWhere": "CONSUME_FROM_FIRST_OFFSET"})
     expect(case.producer().send(drafts(case, 3)), consumer)
     member, = case.cluster.query("group", "show", case.name)["members"]
     done = case.cluster.attempt("group", "reset", case.name, "--topic", case.name, "--to", "earliest", "--yes")

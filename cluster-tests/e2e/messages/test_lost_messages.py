@@ -70,7 +70,9 @@ def test_purge_and_reset(cluster):
     cluster.run("dev", "down")
     cluster.run("dev", "up", "--detach")
     assert losses(cluster, "billing") == expected
-    assert metric_sum(cluster, "tidemq_compute_lost_messages_count", 'consumer_group="billing"', 'upper_bound="false"') == 42
+    # Each node looks at its shards in turn, so its metrics follow a restart with a delay.
+    wait_until(lambda: metric_sum(cluster, "tidemq_compute_lost_messages_count", 'consumer_group="billing"', 'upper_bound="false"') == 42,
+               "the metrics lack some losses")
 
     send(cluster, "orders", 5)
     assert cluster.query("group", "delete", "billing", "--topic", "orders", "--dry-run")["lag"] == 5
@@ -97,7 +99,7 @@ def test_expiry(new_cluster, sleeps):
     assert "billing" in warning
     assert "orders" in warning
     assert "group.messages_lost" not in warning
-    assert cluster.query("instance", "show", "default")["asleep"] == sleeps
+    assert (cluster.query("instance", "list")[0]["state"] == "asleep") == sleeps
     assert metric_sum(cluster, "tidemq_compute_unread_age_percent", 'consumer_group="billing"') >= 50
     wait_until(lambda: "group.messages_lost" in findings(cluster), lambda: findings(cluster), 300)
     wait_until(lambda: events_sum(cluster, "retention") == 37, lambda: cluster.run("cluster", "events"))

@@ -133,10 +133,10 @@ static struct cluster_view *any_view(struct sim_balance *balance)
     return NULL;
 }
 
-static void reset_start(struct sim_balance *balance, uint64_t time_ms)
+static void reset_start(
+    struct sim_balance *balance, uint32_t group, uint64_t number, uint64_t to, uint64_t time_ms)
 {
     struct cluster_view *view = any_view(balance);
-    uint64_t number = prng_below(&balance->prng, balance->op->world->options.topics);
     const struct view_topic *topic =
         view == NULL ? NULL : cluster_view_topic_by_id(view, balance->topics[number]);
     const struct view_instance *instance =
@@ -146,9 +146,8 @@ static void reset_start(struct sim_balance *balance, uint64_t time_ms)
 
     if (instance == NULL)
         return;
-    group_reset_encode(&out, &(struct group_reset){ balance->groups[0],
-                                 (uint8_t)(GROUP_TO_EARLIEST + prng_below(&balance->prng, 3)),
-                                 time_ms, instance->shard_count, BYTES_NONE });
+    group_reset_encode(&out, &(struct group_reset){ balance->groups[group], (uint8_t)to, time_ms,
+                                 instance->shard_count, BYTES_NONE });
     group_topic_encode(&out, instance->shard_count, topic->id, view_topic_layout(topic, instance));
     call_start(balance, ASK_GROUP_RESET, writer_slice(&out));
 }
@@ -176,10 +175,13 @@ static void on_tick(struct env_timer *timer)
         if (sim_world_now_ms(world) >= balance->episode_end_ms[group])
             episode_begin(balance, group);
     }
-    if (!balance->is_calling && lot < 4)
-        reset_start(balance, time_ms);
-    else if (!balance->is_calling && lot == 4)
+    if (!balance->is_calling && lot < 4) {
+        uint64_t topic = prng_below(&balance->prng, world->options.topics);
+
+        reset_start(balance, 0, topic, GROUP_TO_EARLIEST + prng_below(&balance->prng, 3), time_ms);
+    } else if (!balance->is_calling && lot == 4) {
         call_start(balance, ASK_TOPIC_PURGE, bytes_make(&purge, sizeof(purge)));
+    }
     env_timer_after_ms(world->operator_env, &balance->timer, TICK_MS, on_tick);
 }
 
@@ -209,6 +211,20 @@ static bool ids_read(struct sim_balance *balance)
     return view != NULL;
 }
 
+/* A group is not owed the messages before its first position, but the balance counts from offset 0.
+ * So each group gets that position before the first send. */
+static void place_group(struct sim_balance *balance, uint32_t group, uint32_t topic)
+{
+    balance->answer_count = 0;
+    for (uint32_t i = 0; balance->answer_count == 0; i++) {
+        ASSERT(i < TRIES_MAX); /* no fault has begun */
+        reset_start(balance, group, topic, GROUP_TO_EARLIEST, 0);
+        do
+            run_ms(balance, 20);
+        while (balance->is_calling);
+    }
+}
+
 struct sim_balance *sim_balance_start(struct sim_operator *op, struct sim_clients *clients)
 {
     struct sim_world *world = op->world;
@@ -233,6 +249,9 @@ struct sim_balance *sim_balance_start(struct sim_operator *op, struct sim_client
         (void)text_format(address.host, sizeof(address.host), "c%u", i);
         rpc_peers_node(balance->peers, sim_world_node(world, SIM_COMPUTE, i)->uuid, &address);
     }
+    for (uint32_t i = 0; i < world->options.groups * world->options.topics; i++)
+        place_group(
+            balance, i % (uint32_t)world->options.groups, i / (uint32_t)world->options.groups);
     sim_client_start(clients);
     env_timer_after_ms(env, &balance->timer, TICK_MS, on_tick);
     return balance;

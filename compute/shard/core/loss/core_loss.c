@@ -87,8 +87,7 @@ static void place_in(struct shard_core *core, const struct shard_queue *queue)
 
 void core_loss_place(struct shard_core *core)
 {
-    if (!core->state.has_new_queue || core->restriction == SHARD_NO_GROWTH ||
-        BUG(core, new_queue_has_no_position))
+    if (!core->state.has_new_queue || core->restriction == SHARD_NO_GROWTH)
         return;
     core->state.has_new_queue = false;
     for (uint32_t i = 0; core->state.accounts.count > 0 && i < core->state.queue_count; i++)
@@ -220,7 +219,7 @@ enum status core_loss_drop_gone(
     uint64_t first = consumption_committed(group), found_ms;
 
     if (!core_loss_is_counted(core) || group->checked_ms != 0 ||
-        !may_be_gone(core, group->queue, first) || BUG(core, gone_not_counted))
+        !may_be_gone(core, group->queue, first))
         return STATUS_OK;
     struct message_walk own = *walk;
     if (walk_to(core, group->queue, first, 0, &own, &found_ms) == STATUS_AGAIN) {
