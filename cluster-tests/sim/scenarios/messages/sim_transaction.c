@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "compute/ownership.h"
 #include "compute/router/forward.h"
+#include "compute/shard/shard_private.h"
 #include "net/grpc/grpc.h"
 #include "net/proto/transaction.h"
 
@@ -63,6 +64,7 @@ struct sim_transactions {
     uint32_t current[SIM_PROCESSES_MAX]; /* what each process has a call about, and with what */
     enum resolution asked[SIM_PROCESSES_MAX];
     bool is_ending, is_over;
+    bool is_parked_early;           /* one was parked before all its checks had come */
     bool is_deserted, has_newcomer; /* no stream may be open; but for the first, which stays */
 };
 
@@ -471,6 +473,36 @@ static void stream_open(struct stream *stream, const struct sim_link *link)
         env_now_ns(stream->machine->env) + prng_below(&stream->all->prng, STREAM_MS_MAX) * MS;
 }
 
+static void look_at_parked(struct shard *shard, void *context)
+{
+    struct sim_transactions *all = (struct sim_transactions *)context;
+    const struct shard_state *state = &shard->core.state;
+
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct half_set *set = state->queues[i]->halves;
+
+        for (uint32_t k = 0; set != NULL && k < set->parked.count; k++) {
+            const struct half *half = &set->parked.at[k];
+            uint64_t value = sim_client_value_of(bytes_make(half->id, half->id_bytes), BYTES_NONE);
+
+            for (const struct transaction *at = all->list; at < all->list + all->count; at++)
+                all->is_parked_early |=
+                    at->value == value && !at->is_decided && at->check_count < SIM_CHECK_COUNT;
+        }
+    }
+}
+
+/* Clients cannot tell when a transaction is parked, so this looks into the shards. */
+static void look_at_shards(struct sim_transactions *all)
+{
+    const struct sim_world *world = all->clients->world;
+
+    for (const struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
+        if (node->role == SIM_COMPUTE && node->env != NULL && node->compute->ownership != NULL)
+            ownership_each_serving(node->compute->ownership, look_at_parked, all);
+    }
+}
+
 /* While clients pause no check is answered, so none is taken: the instance sleeps on open ones. */
 static void stream_on_timer(struct env_timer *timer)
 {
@@ -483,6 +515,8 @@ static void stream_on_timer(struct env_timer *timer)
         &stream->machine->links[prng_below(&stream->all->prng, world->options.compute)];
 
     stream_look(stream);
+    if (stream == stream->all->streams)
+        look_at_shards(stream->all);
     if (stream->call != NULL && ((is_time && !stays) || is_away))
         grpc_client_cancel(stream->call);
     else if (stream->call == NULL && is_time && !is_away && link->is_open)
@@ -607,6 +641,8 @@ const char *sim_transaction_end(struct sim_clients *clients)
                             ? "C10: a new producer is not asked about a parked transaction"
                         : !wait_while(all, is_some_unknown, 0) ? "C10: outcomes are not told"
                                                                : NULL;
+    if (wrong == NULL && all->is_parked_early)
+        wrong = "C10: a transaction was parked before all its checks had come";
     all->is_over = true;
     bool is_quiet = wait_while(all, is_some_busy, 0);
     ASSERT(is_quiet); /* each call has a deadline */
