@@ -194,7 +194,9 @@ static void senders_hear(
         bool is_wanted = dues->senders.wants_dues && !core->is_full && is_due(core, half);
         struct transaction_sender sender;
 
-        if (is_wanted && sender_learn(core, queue, half) == STATUS_AGAIN &&
+        /* The wait for a sender begins when it is known, and a greeting should find it over. */
+        bool should_learn = is_wanted || (dues->senders.wants_dues && half->parked_ms != 0);
+        if (should_learn && sender_learn(core, queue, half) == STATUS_AGAIN &&
             half->position >= dues->load_from)
             dues->load_position = u64_min(dues->load_position, half->position);
         if (!half->sender.is_known || half->sender.group != 0 ||
