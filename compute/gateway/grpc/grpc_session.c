@@ -261,7 +261,8 @@ static void update_session(struct session *session, void *context)
     const struct view_group *group = *(const struct view_group **)context;
 
     /* Rust's simple consumer logs a warning for each command, and no simple consumer retries. */
-    if (session->group.value != group->id.value || session->kind != SESSION_PUSH)
+    if (session->group.value != group->id.value || session->kind != SESSION_PUSH ||
+        session->telemetry == NULL)
         return;
     session->is_told_concurrent |= !group->fifo && session->lite != SESSION_LITE;
     for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next)
