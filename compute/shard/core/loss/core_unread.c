@@ -66,7 +66,7 @@ uint64_t core_unread_age_ms(struct shard_core *core, struct consumption *group)
 
 /* ---- dead letters ---------------------------------------------------------------------------- */
 
-/* A dead letter that fails in its own queue would come back there for ever. */
+/* A delivery from a dead-letter queue is not moved, because its copy would never expire. */
 static struct unacked *oldest_below(const struct consumption *group, uint64_t position)
 {
     struct unacked *oldest;

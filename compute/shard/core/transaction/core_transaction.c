@@ -68,7 +68,7 @@ static bool is_due(const struct shard_core *core, const struct half *half)
            core_half_next_check_ms(half) <= core->now_ms;
 }
 
-/* What a poll for checks has found among the transactions that concern its gateway. */
+/* The kinds of transaction that a poll has found for the producers of its gateway. */
 struct found {
     bool has_open, has_parked;
 };
