@@ -6,7 +6,7 @@ tide_library(tide_compute
     SOURCES *.c admin/*.c broker/*.c broker/clients/*.c broker/consume/*.c broker/core/*.c
         broker/produce/*.c broker/transaction/*.c gateway/*.c gateway/grpc/*.c gateway/grpc/admin/*.c gateway/remoting/*.c
         gateway/remoting/admin/*.c gateway/remoting/buffer/*.c gateway/remoting/core/*.c gateway/remoting/message/*.c
-        gateway/remoting/safety/*.c monitoring/*.c quota/*.c quota/core/*.c router/*.c view/*.c
+        gateway/remoting/safety/*.c gateway/remoting/transaction/*.c monitoring/*.c quota/*.c quota/core/*.c router/*.c view/*.c
     EXCEPT main.c
     USES tide_body_codec tide_bill_link tide_witness_link tide_revoked tide_json tide_grpc tide_remoting tide_proto tide_net)
 

@@ -6,7 +6,7 @@
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_mapped.h"
-#include "compute/gateway/remoting/remoting_transaction.h"
+#include "compute/gateway/remoting/transaction/remoting_transaction.h"
 
 struct remoting *remoting_create(struct broker *broker, const struct reach *reach)
 {

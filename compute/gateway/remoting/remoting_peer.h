@@ -75,7 +75,7 @@ struct remoting_peer {
     uint64_t requester;             /* see remoting_forward_note_requester(); 0: none */
     struct remoting_buffer *buffer; /* see remoting_buffer.h; NULL: no send waits */
     uint64_t attended_until_ns;     /* see remoting_buffer_go.c */
-    uint64_t *welcomed_groups;      /* owned; see remoting_check.c */
+    uint64_t *welcomed_groups;      /* owned; see remoting_welcome.c */
     uint32_t welcomed_count;
     bool is_slowed; /* that buffer is full, so reading pauses */
     struct remoting_peer *prev, *next;

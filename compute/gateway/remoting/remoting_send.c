@@ -10,7 +10,7 @@
 #include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_recall.h"
 #include "compute/gateway/remoting/remoting_route.h"
-#include "compute/gateway/remoting/remoting_transaction.h"
+#include "compute/gateway/remoting/transaction/remoting_transaction.h"
 
 #define NEW_QUEUES_DEFAULT 4
 

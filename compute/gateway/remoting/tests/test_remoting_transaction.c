@@ -1,7 +1,7 @@
 /* Goal: call 37 reaches the shard although nobody waits for it, and only with the right `pub`. A
  * check goes to a producer of its group, and counts when it is answered. An instance is woken for
  * checks only. Method: frames over connections to the node, and scripted shards. */
-#include "compute/gateway/remoting/remoting_transaction.h"
+#include "compute/gateway/remoting/transaction/remoting_transaction.h"
 #include "compute/gateway/remoting/tests/classic_fixture.h"
 #include "net/proto/ask.h"
 #include "net/proto/bill.h"

@@ -3,6 +3,7 @@
  *
  *   remoting_transaction.c   call 37 ends a transaction, or answers a check
  *   remoting_check.c         fetches the checks that are due, and sends them as call 39
+ *   remoting_welcome.c       asks new producers about parked transactions
  *
  * A check counts when its answer comes back. Clients return the check's tranStateTableOffset, so
  * that field carries the number of the attempt above the number of the transaction. */
@@ -18,6 +19,15 @@ void remoting_checks_note_sender(struct remoting_peer *peer, uint64_t group);
 void remoting_checks_note_answer(struct remoting_peer *peer);
 /* Returns true at most once a second, so that refused ends cannot flood the log. */
 bool remoting_checks_may_log(struct remoting_checks *checks);
+
+/* Sends the checks in a shard's answer to that connection, and returns how many it has sent. The
+ * others are due again after their interval. */
+uint32_t remoting_checks_send(struct remoting *remoting, struct instance_id instance,
+    uint64_t connection, struct bytes answer);
+/* Returns false if the shard with that number has no parked transaction for this node's producers,
+ * or if the checks have stopped. */
+bool remoting_checks_may_have_parked(
+    const struct remoting_checks *checks, struct instance_id instance, uint32_t number);
 
 /* ---- for remoting.c -------------------------------------------------------------------------- */
 

@@ -3,7 +3,7 @@
  * Clients send it one-way and never repeat it. So the op stays held, and goes on trying for END_MS
  * even after the gateway has given up its answer. If that fails too, the transaction stays open and
  * is checked. */
-#include "compute/gateway/remoting/remoting_transaction.h"
+#include "compute/gateway/remoting/transaction/remoting_transaction.h"
 
 #include "compute/router/ask_all.h"
 #include "net/proto/transaction.h"

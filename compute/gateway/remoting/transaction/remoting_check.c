@@ -7,7 +7,7 @@
  *
  * A report keeps a shard awake only while one of its groups has an open transaction there. It wakes
  * a shard that sleeps with open transactions, unless that has just said that none is for them.
- * Each producer group of a new connection also gets a tour (transaction_tour.h).
+ * Each producer group of a new connection is also welcomed (remoting_welcome.h).
  *
  * A connection can outlive its producer. So one that leaves checks unanswered is silent: it no
  * longer counts as the sender of its messages, and it gets only some checks of its group. */
@@ -19,11 +19,11 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "base/list.h"
-#include "compute/broker/transaction/transaction_tour.h"
 #include "compute/broker/transaction/transactions.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
-#include "compute/gateway/remoting/remoting_transaction.h"
+#include "compute/gateway/remoting/transaction/remoting_transaction.h"
+#include "compute/gateway/remoting/transaction/remoting_welcome.h"
 #include "compute/router/ask_all.h"
 #include "net/proto/bill.h"
 #include "net/proto/sleep.h"
@@ -35,7 +35,6 @@
 #define SILENT_ROUNDS 8u     /* a silent producer is asked once in this many rounds */
 #define HEARTBEAT_MS  40000u /* within this time, a heartbeat names a new producer group */
 #define GROUPS_MAX    16u    /* producer groups learned from the sends of one connection */
-#define WELCOMES_MAX  256u   /* producer groups of a connection; others get slow checks only */
 #define LOG_MS        1000u
 #define ARENA_BYTES   (64u << 20)
 #define CHECK_CODE    39
@@ -82,7 +81,7 @@ struct remoting_checks {
     struct remoting *remoting; /* borrowed */
     struct contact *contacts;
     struct audience *audiences;
-    struct welcome *welcomes;
+    struct remoting_welcome *welcomes;
     struct env_timer timer;
     uint64_t quiet_until_ns;
     bool is_stopped;
@@ -104,16 +103,6 @@ struct errand {
     uint8_t request[3 * sizeof(uint64_t) + sizeof(uint32_t)];
     uint32_t index, count;
     struct transaction_group_due dues[TRANSACTION_DUES_MAX];
-};
-
-/* The tour of one connection and producer group. */
-struct welcome {
-    struct remoting_checks *checks;
-    struct instance_id instance;
-    struct transaction_tour tour;
-    struct ask_all ask;
-    uint8_t request[TRANSACTION_GREETING_BYTES];
-    struct welcome *prev, *next;
 };
 
 /* ---- producers ------------------------------------------------------------------------------- */
@@ -294,8 +283,7 @@ static bool check_send(struct remoting_peer *peer, const struct view_topic *topi
     return is_sent;
 }
 
-/* Returns how many checks were sent. The others are due again after their interval. */
-static uint32_t send_all(struct remoting *remoting, struct instance_id instance,
+uint32_t remoting_checks_send(struct remoting *remoting, struct instance_id instance,
     uint64_t connection, struct bytes answer)
 {
     struct remoting_peer *peer;
@@ -339,8 +327,9 @@ static void errand_on_fetched(struct ask_all *ask)
     if (status != STATUS_OK && status != STATUS_IN_USE && status != STATUS_NOT_FOUND &&
         status != TRANSACTION_ONLY_PARKED)
         errand->index = errand->count;
-    else if (status != STATUS_OK || send_all(errand->checks->remoting, ask->request.instance,
-                                        errand->connection, ask->answers[0].bytes) == 0)
+    else if (status != STATUS_OK ||
+             remoting_checks_send(errand->checks->remoting, ask->request.instance,
+                 errand->connection, ask->answers[0].bytes) == 0)
         errand->index++;
     errand_step(errand);
 }
@@ -523,105 +512,17 @@ static void audience_tell(struct remoting_checks *checks, struct audience *audie
     }
 }
 
-/* ---- new producers --------------------------------------------------------------------------- */
-
-static void welcome_drop(struct remoting_checks *checks, struct welcome *welcome)
-{
-    ASSERT(!welcome->tour.is_busy);
-    DL_DELETE(checks->welcomes, welcome);
-    mem_free(checks->remoting->env->mem, welcome);
-}
-
-static bool has_no_parked(
-    const struct remoting_checks *checks, const struct audience *audience, uint32_t number)
+bool remoting_checks_may_have_parked(
+    const struct remoting_checks *checks, struct instance_id instance, uint32_t number)
 {
     const struct view_shard *row =
-        cluster_view_shard_by_number(checks->remoting->broker->view, audience->instance, number);
-
-    return row == NULL || audience->shards[number].is_empty ||
-           (row->row.is_asleep && !sleeps_with_transactions(row));
-}
-
-static void welcome_on_fetched(struct ask_all *ask);
-
-static void welcome_step(struct remoting_checks *checks, struct welcome *welcome)
-{
-    struct transaction_tour *tour = &welcome->tour;
-    uint64_t now_ns = env_now_ns(checks->remoting->env);
+        cluster_view_shard_by_number(checks->remoting->broker->view, instance, number);
     const struct audience *audience;
 
-    HASH_FIND(hh, checks->audiences, &welcome->instance, sizeof(welcome->instance), audience);
-    while (audience != NULL && tour->shard < audience->shard_count &&
-           has_no_parked(checks, audience, tour->shard))
-        transaction_tour_skip_shard(tour);
-    if (audience == NULL || tour->shard >= audience->shard_count || checks->is_stopped) {
-        welcome_drop(checks, welcome);
-        return;
-    }
-    tour->is_busy = true;
-    welcome->ask =
-        (struct ask_all){ .request = { .instance = welcome->instance,
-                              .shard = tour->shard,
-                              .verb = ASK_TRANSACTION_GREET,
-                              .bytes = transaction_tour_request(tour, now_ns, welcome->request) },
-            .until_ns = now_ns + ASK_MS * MS,
-            .done = welcome_on_fetched };
-    remoting_task_begin(checks->remoting);
-    ask_all_submit(checks->remoting->broker->asker, &welcome->ask);
-}
-
-/* A producer that cannot keep up gets the next checks a period later. */
-static void welcome_on_fetched(struct ask_all *ask)
-{
-    struct welcome *welcome = CONTAINER_OF(ask, struct welcome, ask);
-    struct remoting_checks *checks = welcome->checks;
-    struct remoting *remoting = checks->remoting;
-    uint64_t connection = welcome->tour.greeting.client;
-    struct remoting_peer *peer = NULL;
-
-    welcome->tour.is_busy = false;
-    if (ask_all_status(ask) != STATUS_NOT_FOUND)
-        DL_SEARCH_SCALAR(remoting->peers, peer, id, connection);
-    if (ask_all_status(ask) != STATUS_NOT_FOUND && peer == NULL) {
-        welcome_drop(checks, welcome);
-    } else if (peer == NULL || !remoting_peer_is_congested(peer)) {
-        if (ask_all_status(ask) == STATUS_OK)
-            (void)send_all(remoting, welcome->instance, connection, ask->answers[0].bytes);
-        if (transaction_tour_take(&welcome->tour, ask,
-                remoting->broker->config->transaction_check_ms, env_now_ns(remoting->env)))
-            welcome_step(checks, welcome);
-    }
-    remoting_task_end(remoting);
-}
-
-/* Returns false if the connection's group has had its tour. */
-static bool note_group(struct remoting_peer *peer, uint64_t group)
-{
-    for (uint32_t i = 0; i < peer->welcomed_count; i++) {
-        if (peer->welcomed_groups[i] == group)
-            return false;
-    }
-    if (peer->welcomed_count == WELCOMES_MAX)
-        return false;
-    peer->welcomed_groups = (uint64_t *)mem_realloc(peer->remoting->env->mem, peer->welcomed_groups,
-        (peer->welcomed_count + 1) * sizeof(group));
-    peer->welcomed_groups[peer->welcomed_count++] = group;
-    return true;
-}
-
-static void welcome_if_new(
-    struct remoting_checks *checks, struct remoting_peer *peer, uint64_t group)
-{
-    if (!broker_has_format(checks->remoting->broker, FORMAT_LOSSES) || !note_group(peer, group))
-        return;
-    struct welcome *welcome =
-        (struct welcome *)mem_alloc(checks->remoting->env->mem, sizeof(*welcome));
-    welcome->checks = checks;
-    welcome->instance = peer->grant.instance;
-    welcome->tour.greeting = (struct transaction_greeting){
-        .count_max = TRANSACTION_CHECKS_MAX, .client = peer->id, .group = group
-    };
-    DL_APPEND(checks->welcomes, welcome);
+    HASH_FIND(hh, checks->audiences, &instance, sizeof(instance), audience);
+    return !checks->is_stopped && audience != NULL && number < audience->shard_count &&
+           row != NULL && !audience->shards[number].is_empty &&
+           (!row->row.is_asleep || sleeps_with_transactions(row));
 }
 
 /* ---- a round --------------------------------------------------------------------------------- */
@@ -674,7 +575,7 @@ static void round_add(struct remoting_checks *checks, struct remoting_peer *peer
         contact->is_open = true;
     for (uint32_t i = 0; (member.group = group_next(peer, &i)) != 0;) {
         audience_add(checks, peer->grant.instance, member);
-        welcome_if_new(checks, peer, member.group);
+        remoting_welcome_if_new(&checks->welcomes, peer, member.group);
     }
 }
 
@@ -684,7 +585,6 @@ static void on_round(struct env_timer *timer)
     struct broker *broker = checks->remoting->broker;
     struct audience *audience, *next_audience;
     struct contact *contact, *next_contact;
-    struct welcome *welcome, *next_welcome;
 
     env_timer_after_ms(broker->env, timer, transactions_period_ms(broker->config), on_round);
     if (broker->self->is_stopping || !broker_has_format(broker, FORMAT_CLASSIC))
@@ -711,11 +611,7 @@ static void on_round(struct env_timer *timer)
         if (audience->before.count == 0 && audience->call_count == 0)
             audience_drop(checks, audience);
     }
-    DL_FOREACH_SAFE(checks->welcomes, welcome, next_welcome)
-    {
-        if (!welcome->tour.is_busy)
-            welcome_step(checks, welcome);
-    }
+    remoting_welcome_step_all(&checks->welcomes);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -749,8 +645,7 @@ void remoting_checks_stop(struct remoting_checks *checks)
 
 void remoting_checks_destroy(struct remoting_checks *checks)
 {
-    while (checks->welcomes != NULL)
-        welcome_drop(checks, checks->welcomes);
+    remoting_welcome_drop_all(&checks->welcomes);
     while (checks->contacts != NULL)
         contact_drop(checks, checks->contacts);
     while (checks->audiences != NULL)
