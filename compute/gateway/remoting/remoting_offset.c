@@ -153,6 +153,8 @@ static void on_start(struct request *request)
 
     op->cancel = NULL;
     remoting_errors_on_offset(op);
+    if (found->start != SHARD_START_GROUP)
+        remoting_trail_after_no_position(op);
     /* No rule may skip a group's own retries. */
     if (found->start == SHARD_START_GROUP || (topic_is_retry(found->topic) && !is_strict))
         answer_offset(request);

@@ -23,6 +23,7 @@ struct progress {
     uint64_t sent_back_generation, sent_back_offset;
     uint64_t commit_generation, commit_offset;
     bool is_fresh; /* it has begun at an offset that it has asked for, so it has no stale one */
+    bool relies_on_group; /* it has asked for the group's offset when there was none */
 };
 
 struct remoting_trail {
@@ -192,6 +193,16 @@ void remoting_trail_after_query(struct remoting_op *op, const struct shard_query
         trail->told[kind] = query->offset + 1;
 }
 
+void remoting_trail_after_no_position(struct remoting_op *op)
+{
+    struct remoting_trail *trail =
+        trail_make(op->peer, names_key(remoting_op_field(op, "consumerGroup"),
+                                 queue_of(op)->name.topic, (uint32_t)queue_of(op)->name.id));
+
+    if (trail != NULL)
+        trail->progress.relies_on_group = true;
+}
+
 /* Returns true if the request's offset follows from the connection's queries. */
 static bool was_asked_for(const struct remoting_op *op, const struct view_topic *topic,
     bool may_seek, bool may_start_at_end)
@@ -243,6 +254,10 @@ void remoting_trail_before_pull(
         return;
     struct remoting_queue_use *use = use_of(op, topic, progress);
     use->pulled_ns = op->base.begun_ns;
+    /* A consumer that assigns its queues may end before its first heartbeat. */
+    queue->stores_start |= puller == REMOTING_PULLER_LITE && progress->relies_on_group &&
+                           queue->mode == SHARD_PULL_SHARED &&
+                           broker_has_format(op->base.broker, FORMAT_LOSSES);
     if (puller == REMOTING_PULLER_PUSH && queue->mode == SHARD_PULL_SHARED)
         remoting_cache_on_pull(&use->cache, offset, use->pulled_ns);
     if (queue->has_commit)
