@@ -1,6 +1,7 @@
 /* See core_unread.h. */
 #include "compute/shard/core/loss/core_unread.h"
 
+#include "base/assert.h"
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/loss/core_loss.h"
@@ -113,8 +114,10 @@ static enum status bury_oldest(
         .topic_name =
             pass->topic_name == NULL ? BYTES_NONE : pass->topic_name(queue->topic, pass->context) };
     status = core_dead_move(core, &delivery, &retry, &cursor);
-    if (status == STATUS_OK)
+    if (status == STATUS_OK) {
+        ASSERT(consumption_find(group, delivery.offset) == NULL); /* or the pass would not end */
         core_interest_on_ack(core, delivery.topic, delivery.group, delivery.queue);
+    }
     return status == STATUS_OK || status == STATUS_OVERLOAD ? status : STATUS_END;
 }
 
@@ -203,6 +206,8 @@ enum status core_unread_step(
     if (pass->time_ms == 0)
         pass->time_ms = core->now_ms;
     while ((group = next_lagging(&core->state, pass, &cost)) != NULL) {
+        ASSERT(pass->at.group == group->group.value);
+        ASSERT(pass->at.queue == group->queue->queue);
         cost += pass->phase == UNREAD_BURY && pass->trim_position != 0 ? LETTER_COST : LAG_COST;
         if (advance(core, pass, group, wait) != STATUS_OK) {
             if (wait->load_position != SHARD_NO_POSITION)
