@@ -29,6 +29,7 @@
 #include "compute/broker/consume/renewal.h"
 #include "compute/broker/clients/classic_groups.h"
 #include "compute/gateway/client_lists.h"
+#include "compute/gateway/remoting/admin/remoting_broadcast.h"
 #include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/router/forward_service.h"
 #include "compute/router/router.h"
@@ -663,6 +664,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     committed_serve(&node->committed, server);
     reach_serve(node->reach, server);
     remoting_forward_serve(&node->broker, server);
+    remoting_broadcast_serve(&node->broker, server);
     client_lists_serve(&node->broker, server);
     compute_screen(node);
 }

@@ -78,6 +78,7 @@ void broker_deinit(struct broker *broker)
     ASSERT(broker->tenants == NULL);
     ASSERT(broker->creators == NULL);
     ASSERT(broker->parked == NULL);
+    ASSERT(broker->trials == NULL);
     transaction_checks_destroy(broker);
     topic_uses_destroy(broker);
     mem_free(broker->env->mem, broker->narrowing);

@@ -73,6 +73,7 @@ struct broker {
     struct levels_absent absent;
     struct consume_op *parked;
 
+    struct trial_run *trials;    /* private to consume/trial.c */
     struct topic_uses *uses;     /* private to consume/topic_uses.c; NULL until it is needed */
     struct narrowing *narrowing; /* the same for produce/narrowing.c */
 

@@ -365,10 +365,10 @@ static const struct layout missed_layout = {
 static void ack_encode(struct writer *out, const struct shard_op *op)
 {
     bool is_invisible = op->kind == SHARD_OP_INVISIBLE;
+    const struct shard_invisible *change = (const struct shard_invisible *)op;
 
-    writer_u8(
-        out, is_invisible && ((const struct shard_invisible *)op)->is_suspend ? 2 : is_invisible);
-    writer_u64_le(out, is_invisible ? ((const struct shard_invisible *)op)->invisible_ms : 0);
+    writer_u8(out, !is_invisible ? 0 : change->is_suspend ? 2 : change->is_return ? 3 : 1);
+    writer_u64_le(out, is_invisible ? change->invisible_ms : 0);
 }
 
 /* It is taken for an acknowledgement up to here: the two begin alike. */
@@ -383,9 +383,10 @@ static enum status ack_decode(struct reader *in, struct arena *arena, struct sha
     TRY(reader_u64_le(in, &((union forward_any_op *)op)->invisible.invisible_ms));
     op->kind = is_invisible != 0 ? SHARD_OP_INVISIBLE : SHARD_OP_ACK;
     ((union forward_any_op *)op)->invisible.is_suspend = is_invisible == 2;
-    return is_invisible <= (((struct shard_ack *)op)->queue >= LITE_QUEUE_FIRST ? 2 : 1)
-               ? STATUS_OK
-               : STATUS_INVALID;
+    ((union forward_any_op *)op)->invisible.is_return = is_invisible == 3;
+    if (is_invisible == 2 && ((struct shard_ack *)op)->queue < LITE_QUEUE_FIRST)
+        return STATUS_INVALID;
+    return is_invisible <= 3 ? STATUS_OK : STATUS_INVALID;
 }
 
 static const struct layout ack_layout = { .fields = { FIELD(shard_ack, group),

@@ -18,6 +18,7 @@
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/admin/core_group.h"
+#include "compute/shard/core/custody/core_stale.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/ops/core_read.h"
 #include "compute/shard/core/ops/core_renew.h"
@@ -207,8 +208,10 @@ static enum status decide(struct shard *shard, struct shard_op *op)
 {
     struct shard_core *core = &shard->core;
 
-    if (op->given < core->state.reset_mark && core_group_is_ended(core, op))
+    if (op->given < core->state.reset_mark && core_group_is_ended(core, op)) {
+        core_stale_on_receipt(core, op);
         return STATUS_EXPIRED;
+    }
     switch ((enum shard_op_kind)op->wait.kind) {
     case SHARD_OP_SEND:
         if (((struct shard_send *)op)->messages[0].message_type == META_TOPIC_TRANSACTION)

@@ -9,7 +9,6 @@
 
 /* Each time awake leaves a segment until retention takes it. */
 #define SEGMENTS_MAX 1024u
-#define RENEWED_STEP 64u
 
 /* Returns the cluster time at which the shard needs an owner for a timer or a parked
  * transaction. */
@@ -33,18 +32,23 @@ static bool has_waiters(const struct shard *shard)
     return shard->pull_count > 0 || shard->core.uses != NULL;
 }
 
-static bool is_renewed(const struct consumption *consumption, uint64_t now_ms)
+static bool is_renewable(const struct unacked *entry, uint64_t now_ms)
 {
-    struct unacked *found[RENEWED_STEP];
-    uint64_t from = 0;
-    uint32_t count;
+    return entry->by_time.key > now_ms && entry->renew_until_ms > now_ms;
+}
 
-    while ((count = consumption_renewed(consumption, from, found, RENEWED_STEP)) > 0) {
-        for (uint32_t i = 0; i < count; i++) {
-            if (found[i]->by_time.key > now_ms)
-                return true;
-        }
-        from = found[count - 1]->offset + 1;
+static bool is_renewed(const struct consumption *group, uint64_t now_ms)
+{
+    const struct unacked *entry;
+
+    for (uint32_t at = 0;
+        group->renewed_count > 0 && (entry = consumption_next(group, &at)) != NULL;) {
+        if (is_renewable(entry, now_ms))
+            return true;
+    }
+    for (uint32_t i = 0; i < order_stale_count(group); i++) {
+        if (is_renewable(order_stale_at(group, i), now_ms))
+            return true;
     }
     return false;
 }
@@ -57,9 +61,7 @@ static bool has_renewals(struct shard *shard)
 
     for (uint32_t i = 0; i < state->queue_count; i++) {
         for (uint32_t k = 0; k < state->queues[i]->group_count; k++) {
-            const struct consumption *consumption = state->queues[i]->groups[k];
-
-            if (consumption->renewed_count > 0 && is_renewed(consumption, now_ms))
+            if (is_renewed(state->queues[i]->groups[k], now_ms))
                 return true;
         }
     }

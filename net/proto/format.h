@@ -23,13 +23,14 @@
 #define FORMAT_GROWTH      19u /* instances get more shards, and topics their own retention */
 #define FORMAT_COLD        20u /* sealed segments move to a bucket */
 #define FORMAT_LOSSES      21u /* groups count the messages that they lose */
+#define FORMAT_CUSTODY     22u /* shards know which deliveries have ended without an answer */
 /* To test upgrades there is a made-up next format, with a command, a field and a record of its own.
  * Builds with TIDE_NEXT_VERSION or with planted bugs have it. */
 #ifdef TIDE_NEXT_FORMAT
-#define FORMAT_LAST       22u
+#define FORMAT_LAST       23u
 #define FORMAT_IS_MADE_UP true
 #else
-#define FORMAT_LAST       21u
+#define FORMAT_LAST       22u
 #define FORMAT_IS_MADE_UP false
 #endif
 /* The last format that a node reads. With planted bugs any node may be one of the version before:

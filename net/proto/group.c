@@ -271,7 +271,7 @@ static enum status member_decode(struct reader *in, struct group_member *out)
     struct reader list = { out->subscriptions };
     while ((status = group_subscription_next(&list, &subscription)) == STATUS_OK)
         continue;
-    return status == STATUS_END && out->kind <= GROUP_MEMBER_SIMPLE ? STATUS_OK : STATUS_INVALID;
+    return status == STATUS_END && out->kind <= GROUP_MEMBER_PULL ? STATUS_OK : STATUS_INVALID;
 }
 
 static int member_compare(const void *left, const void *right)

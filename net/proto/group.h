@@ -12,14 +12,19 @@
  *   GROUP_MEMBERS    instance, group. Answer: is_cut u8, then each member of that node:
  *                    kind u8, is_connected u8, silent_ms, then as blobs client_id, address,
  *                    language, version, hostname, subscriptions
- *   subscriptions    of each: is_sql u8, topic blob, expression blob */
+ *   subscriptions    of each: is_sql u8, topic blob, expression blob
+ *   GROUP_BROADCAST  a struct group_broadcast, its queues as pairs of number and offset, and the
+ *                    custody_client() of each member that knows them already. The node tells the
+ *                    other broadcasting members that are connected to it and can follow.
+ *                    Answer: the same number of each member that it has told */
 #pragma once
 
 #include "base/arena.h"
 #include "net/proto/ask.h"
 #include "net/proto/layout.h"
 
-#define GROUP_MEMBERS 0x032a
+#define GROUP_MEMBERS   0x032a
+#define GROUP_BROADCAST 0x032d
 
 /* ---- lag ------------------------------------------------------------------------------------- */
 
@@ -119,11 +124,26 @@ struct group_move {
 MUST_USE enum status group_moves_collect(const struct ask_answer *answers, uint32_t answer_count,
     struct arena *arena, struct group_move **out, uint32_t *out_count);
 
+#define GROUP_TOLD_BYTES_MAX (512u << 10) /* of the members that one reset tells */
+
+/* The new offsets of one topic, for consumers that keep their own. */
+struct group_broadcast {
+    struct instance_id instance;
+    struct group_id group;
+    struct topic_id topic;
+    uint64_t queue_count;
+};
+
 /* ---- members --------------------------------------------------------------------------------- */
 
 #define GROUP_MEMBERS_BYTES_MAX (4u << 20) /* of one node's answer; further members are left out */
 
-enum group_member_kind { GROUP_MEMBER_UNKNOWN, GROUP_MEMBER_PUSH, GROUP_MEMBER_SIMPLE };
+enum group_member_kind {
+    GROUP_MEMBER_UNKNOWN,
+    GROUP_MEMBER_PUSH,
+    GROUP_MEMBER_SIMPLE,
+    GROUP_MEMBER_PULL, /* from FORMAT_CUSTODY on */
+};
 
 /* Slices are borrowed. What a client has not told is empty. */
 struct group_member {

@@ -344,6 +344,8 @@ static uint8_t consume_write(struct writer *out, const struct record *record)
         writer_varint(out, consume->next);
     if (record->type != RECORD_ACK)
         writer_varint(out, consume->visible_at_ms);
+    if (record->type == RECORD_CUSTODY)
+        writer_u8(out, consume->custody);
     if (has_units) {
         writer_varint(out, consume->units.plain);
         writer_varint(out, consume->units.weighted);
@@ -381,10 +383,16 @@ static enum status consume_read(struct reader *in, uint8_t version, struct recor
 
     out->next = out->visible_at_ms = out->client = out->renew_until_ms = out->receive = 0;
     out->units = (struct record_units){ 0 };
+    out->custody = CUSTODY_PLAIN;
     if (record->type == RECORD_DELIVERY)
         TRY(reader_varint(in, &out->next));
     if (record->type != RECORD_ACK)
         TRY(reader_varint(in, &out->visible_at_ms));
+    if (record->type == RECORD_CUSTODY) {
+        TRY(reader_u8(in, &out->custody));
+        if (out->custody == CUSTODY_PLAIN || out->custody > CUSTODY_FINISHED)
+            return STATUS_INVALID;
+    }
     if (version > 1)
         TRY(delivery_read(in, version, out));
     TRY(read_count(in, RECORD_ENTRIES_MAX, &out->count));

@@ -179,6 +179,10 @@
  *   SKIP        time group topic queue kind flags from end count
  *               The group will not get the offsets from `from` to before `end` that it has not
  *               finished. With the first three kinds, it has lost `count` messages (core_loss.h).
+ *   CUSTODY     time group topic queue visible_at custody:u8 count (offset attempt)...
+ *               The server has learned or decided who has these deliveries (enum custody).
+ *   RESET_BUSY  as RESET, but each lane that has invisible deliveries keeps the last of them as its
+ *               stale delivery (order.h).
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -308,6 +312,16 @@ struct record_entry {
 };
 
 /* DELIVERY, ACK (no next, no visible_at), INVISIBLE and RENEW (no next). */
+/* What the server knows about the consumer of a delivery. The numbers are stored. */
+enum custody {
+    CUSTODY_PLAIN,    /* no CUSTODY record has named the newest delivery */
+    CUSTODY_RETURNED, /* its consumer has left, or has never got it */
+    CUSTODY_OVERDUE,  /* its consumer is alive, but has used up the time for renewals */
+    CUSTODY_SUSPECT,  /* it waits to be tried alone (core_trial.h) */
+    CUSTODY_ALONE,    /* its consumer has no other message */
+    CUSTODY_FINISHED, /* only in a record: a stale delivery has ended (order.h) */
+};
+
 struct record_consume {
     struct group_id group;
     struct topic_id topic;
@@ -318,6 +332,7 @@ struct record_consume {
     uint64_t renew_until_ms;   /* with a client */
     uint64_t receive;          /* with a client: the answer's number, see arrivals.h; 0: none */
     struct record_units units; /* DELIVERY; 0: not metered */
+    uint8_t custody;           /* CUSTODY: enum custody */
     uint32_t count;
     struct record_entry entries[RECORD_ENTRIES_MAX];
 };

@@ -23,11 +23,13 @@ uint32_t search_named(const struct record *record, struct search_place out[SEARC
     case RECORD_ACK:
     case RECORD_INVISIBLE:
     case RECORD_RENEW:
+    case RECORD_CUSTODY:
         for (uint32_t i = 0; i < consume->count; i++)
             out[i] =
                 (struct search_place){ consume->topic, consume->queue, consume->entries[i].offset };
         return consume->count;
     case RECORD_RESET:
+    case RECORD_RESET_BUSY:
         out[0] =
             (struct search_place){ record->offset.topic, record->offset.queue, SEARCH_WHOLE_QUEUE };
         return 1;

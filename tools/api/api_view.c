@@ -87,12 +87,12 @@ static const struct view views[] = {
     { "Group", .fields = CHANGE COUNTS "group id order maxAttempts retry orderedRetryMs maxRenewMs created "
         "maxReceiveTps lite paused deadLetters unhandledDeadLetters receiveRate complete topics:GroupTopic "
         "members:Member subscriptionsDiffer namespacesDiffer differingFilters:Filters locks:Lock "
-        "assignments:Assignment assignmentsComplete lost losses:Loss topic may " },
+        "assignments:Assignment assignmentsComplete lost losses:Loss staleBatches topic may " },
     { "Loss", .fields = "topic cause count upperBound lastAgeMs ", has_visible_topic },
     { "GroupTopic", .fields = COUNTS "topic queues:GroupQueue " },
     { "GroupQueue", .fields = COUNTS "queue shard minOffset maxOffset consumed delivered " },
     { "Member", .fields = "clientId protocol type language version address hostname connected silentMs "
-        "subscriptions:Subscription namespace broadcasting duplicate addresses " },
+        "subscriptions:Subscription namespace broadcasting duplicate addresses staleBatches " },
     { "Subscription", .fields = "topic filterType filter ", has_visible_topic },
     { "Filters", .fields = "topic filters:Filter " },
     { "Filter", .fields = "filterType filter liveMs " },

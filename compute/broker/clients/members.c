@@ -24,6 +24,7 @@ static void list_session(struct session *session, void *context)
         return;
     struct group_member member = { .kind = session->kind == SESSION_PUSH     ? GROUP_MEMBER_PUSH
                                            : session->kind == SESSION_SIMPLE ? GROUP_MEMBER_SIMPLE
+                                           : session->has_set_offset         ? GROUP_MEMBER_PULL
                                                                              : GROUP_MEMBER_UNKNOWN,
         .is_connected = session->telemetry != NULL || session->poll_count > 0,
         .silent_ms = (env_now_ns(listing->env) - session->seen_ns) / 1000000u,

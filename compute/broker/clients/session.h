@@ -37,6 +37,7 @@ struct session {
     uint64_t request_timeout_ms; /* from settings; 3,000 */
     uint64_t seen_ns;
     bool has_sent_half;    /* it has begun a transaction at this node */
+    bool has_set_offset;   /* of `group`, as a gRPC pull consumer does */
     uint64_t number;       /* never given twice: tells a session from a later one of its client */
     uint32_t poll_count;   /* receives that wait now */
     struct receive *polls; /* those receives */

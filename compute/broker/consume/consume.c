@@ -4,7 +4,7 @@
  *   STARTING -> WAKING -> POSITIONING -> CHOOSING <-> ASKING           a shard's answer
  *                (both optional)          |  |  |  <-> SEEKING         an absent shard
  *                                         |  |  |  <-> AWAITING_LEVEL  an absent shard
- *                                         |  |  |  <-> AWAITING_COLD   the bucket
+ *                                         |  |  |  <-> PAUSING         the bucket, or a trial
  *                                         |  |  +---<-> PARKED         a hint
  *                                         |  +------<-> BACKING_OFF    a quota
  *                                         +----------> DONE
@@ -16,6 +16,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/broker/consume/topic_uses.h"
+#include "compute/broker/consume/trial.h"
 #include "compute/ownership.h"
 #include "compute/sleeping.h"
 #include "net/proto/group_defaults.h"
@@ -28,8 +29,8 @@
 #define WAKE_CHECK_MS   500u  /* a poll in WAKING notices a cancellation this soon */
 #define SEEK_MS         3000u /* the wait for the next owner of a shard that may have the batch */
 #define ABSENT_MS       100u  /* the pause before an absent shard is asked again */
-#define COLD_MS_MIN     50u   /* the pause before unreadable messages are asked for again */
-#define COLD_MS_MAX     500u
+#define PAUSE_MS_MIN    50u   /* between the rounds of a poll that cannot park */
+#define PAUSE_MS_MAX    500u
 
 enum state {
     STARTING,
@@ -39,7 +40,7 @@ enum state {
     ASKING,
     SEEKING,        /* the shard that may have the batch of an earlier attempt is absent */
     AWAITING_LEVEL, /* a shard that may have a higher priority is absent */
-    AWAITING_COLD,  /* a shard has messages that it cannot read now */
+    PAUSING,        /* a shard cannot read its messages now, or has reserved the client */
     PARKED,
     BACKING_OFF,
     DONE
@@ -50,12 +51,12 @@ static const struct sm_state states[] = {
     [WAKING] = { "waking", SM_TO(WAKING) | SM_TO(POSITIONING) | SM_TO(CHOOSING) },
     [POSITIONING] = { "positioning", SM_TO(CHOOSING) },
     [CHOOSING] = { "choosing", SM_TO(ASKING) | SM_TO(SEEKING) | SM_TO(AWAITING_LEVEL) |
-                                   SM_TO(AWAITING_COLD) | SM_TO(PARKED) | SM_TO(BACKING_OFF) |
+                                   SM_TO(PAUSING) | SM_TO(PARKED) | SM_TO(BACKING_OFF) |
                                    SM_TO(DONE) },
     [ASKING] = { "asking", SM_TO(CHOOSING) | SM_TO(DONE) },
     [SEEKING] = { "seeking", SM_TO(CHOOSING) },
     [AWAITING_LEVEL] = { "awaiting level", SM_TO(CHOOSING) },
-    [AWAITING_COLD] = { "awaiting cold", SM_TO(CHOOSING) },
+    [PAUSING] = { "pausing", SM_TO(CHOOSING) },
     /* A cancelled poll returns to STARTING, so that its `done` runs from the event loop. */
     [PARKED] = { "parked", SM_TO(CHOOSING) | SM_TO(STARTING) | SM_TO(DONE) },
     [BACKING_OFF] = { "backing off", SM_TO(CHOOSING) | SM_TO(STARTING) },
@@ -240,6 +241,7 @@ static void restart_round(struct consume_op *poll)
 {
     poll->asked_count = 0;
     poll->failure = STATUS_OK;
+    poll->is_reserved = false;
 }
 
 static void on_outcome(struct shard_op *head)
@@ -262,6 +264,10 @@ static void on_outcome(struct shard_op *head)
         levels_missed(poll->levels, receive->has_level_end, receive->level_end);
     if (status == STATUS_THROTTLED) {
         note_throttled(poll, &head->refusal);
+    } else if (poll->push_client != 0 && (status == STATUS_CONFLICT || status == STATUS_IN_USE)) {
+        poll->is_reserved = true;
+        if (status == STATUS_CONFLICT)
+            trial_begin(poll);
     } else if (status != STATUS_OK && status != STATUS_NOT_FOUND) {
         poll->failure = status;
         if (is_absence(status) || may_be_cold(poll, status))
@@ -311,7 +317,7 @@ static void ask(struct consume_op *poll, const struct view_topic *topic,
             .attempt_max = group->max_attempts,
             .dead_queue = number,
             .topic_name = bytes_from_text(poll->topic_name) },
-        .client = poll->client,
+        .client = poll->client != 0 ? poll->client : poll->push_client,
         .order = (uint8_t)(poll->order | (poll->is_seeking ? SHARD_ORDER_REPEAT_ONLY : 0)),
         .attempt_id = poll->attempt_id,
         .renew_ms_max = u64_min(group_renew_ms(group->max_renew_ms),
@@ -319,6 +325,8 @@ static void ask(struct consume_op *poll, const struct view_topic *topic,
         .group_created_ms =
             poll->starts_at_oldest ? 0 : group_start_time_ms(broker->starts, group, poll->topic)
     };
+    if (poll->client == 0 && poll->push_client != 0)
+        poll->attempt.renew_ms_max = 0;
     if (poll->filter.lite_client != 0) {
         const struct view_group ordered = consume_lite_group(group);
 
@@ -440,20 +448,20 @@ static void await_level(struct consume_op *poll)
             poll, AWAITING_LEVEL, u64_min(poll->poll_until_ns, now_ns + ABSENT_MS * NS_PER_MS));
 }
 
-/* The poll cannot park, because the unreadable messages would wake it at once. Returns false if it
- * has no time to wait. It then ends with the failure, which tells that the backlog is not empty. */
-static bool await_cold(struct consume_op *poll)
+/* The poll cannot park: unreadable messages would wake it at once, and no hint tells a reserved
+ * client of its next trial. Returns false if it has no time to wait. */
+static bool pause_round(struct consume_op *poll)
 {
     uint64_t now_ns = env_now_ns(poll->broker->env);
     uint64_t pause_ns =
-        u64_min(COLD_MS_MIN * NS_PER_MS + (now_ns - poll->begun_ns) / 4, COLD_MS_MAX * NS_PER_MS);
+        u64_min(PAUSE_MS_MIN * NS_PER_MS + (now_ns - poll->begun_ns) / 4, PAUSE_MS_MAX * NS_PER_MS);
 
     if (now_ns + pause_ns >= poll->poll_until_ns || poll->broker->self->is_stopping)
         return false;
     restart_round(poll);
     poll->throttled = (struct quota_refusal){ 0 };
     poll->is_throttled_here = false;
-    await_shards(poll, AWAITING_COLD, now_ns + pause_ns);
+    await_shards(poll, PAUSING, now_ns + pause_ns);
     return true;
 }
 
@@ -504,18 +512,23 @@ static void choose(struct consume_op *poll)
         (keep_seeking(poll) || ask_next(poll, topic, group)))
         return;
     bool is_cold = may_be_cold(poll, poll->failure);
-    if ((poll->failure == STATUS_DENIED || is_cold) && !poll->asks_all) {
+    bool is_reserved =
+        poll->is_reserved || (poll->broker->trials != NULL && trial_is_running(poll));
+    if ((poll->failure == STATUS_DENIED || is_cold || is_reserved) && !poll->asks_all) {
         poll->asks_all = true; /* a remote shard may have messages that can be read */
         poll->asked_count = 0;
         if (ask_next(poll, topic, group))
             return;
     }
-    if (is_cold && await_cold(poll))
+    if (is_cold && pause_round(poll))
         return;
     if (poll->failure != STATUS_OK && !is_absence(poll->failure)) {
-        finish(poll, poll->failure);
+        finish(poll, poll->failure); /* also if it is cold, because the backlog is not empty */
     } else if (poll->throttled.kind != 0) {
         back_off(poll);
+    } else if (is_reserved) {
+        if (!pause_round(poll))
+            finish(poll, STATUS_NOT_FOUND);
     } else if (env_now_ns(poll->broker->env) < poll->poll_until_ns) {
         park(poll, topic);
     } else if (poll->asks_all) {

@@ -22,6 +22,7 @@ struct consume_op {
     uint32_t message_max;
     uint64_t invisible_ms;
     uint64_t client;        /* the push consumer for which deliveries are renewed; 0: none */
+    uint64_t push_client;   /* the number of a gRPC push or POP consumer, for trials; 0: none */
     bool is_proxied;        /* an HTTP/2 proxy hides whether the answer arrives */
     uint64_t poll_until_ns; /* the poll parks until then; 0: it does not park */
     uint64_t deadline_ns;   /* it may wait until then for a quota share or a sleeping instance */
@@ -66,6 +67,7 @@ struct consume_op {
     enum status failure;
     struct quota_refusal throttled; /* the one with the earliest retry; kind 0: none */
     bool is_throttled_here;
+    bool is_reserved; /* a shard keeps its client for trials */
     bool lacks_level; /* a shard that may have a higher priority is absent */
 
     /* private: what the poll waits for, depending on its state */

@@ -164,6 +164,10 @@ void receive_submit(struct receive *receive, struct session *session)
     session->poll_count++;
     receive->session_number = session->number;
     receive->poll.deadline_ns = receive->request->until_ns;
+    if ((receive->is_push || receive->is_pop) &&
+        broker_has_format(receive->request->broker, FORMAT_CUSTODY))
+        receive->poll.push_client =
+            renewal_client(session->instance, bytes_from_text(session->client_id));
     request_hold(receive->request);
     consume_submit(receive->request->broker, &receive->poll);
 }

@@ -9,6 +9,7 @@
 struct receive {
     struct request *request;
     bool is_push; /* the server renews this consumer's deliveries */
+    bool is_pop;  /* it answers for each message, as a push consumer does */
     struct consume_op poll;
 
     /* private */

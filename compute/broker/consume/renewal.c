@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "base/checksum.h"
 #include "base/mem.h"
 #include "compute/shard/core/ops/core_renew.h"
 #include "net/rpc/rpc_server.h"
@@ -34,7 +33,7 @@ struct renewal {
 
 static uint64_t place_number(const struct view_node *node)
 {
-    return checksum_xxh3_seeded(bytes_from_text(node->advertise), 0);
+    return custody_place(bytes_from_text(node->advertise));
 }
 
 uint64_t renewal_receiver(

@@ -5,11 +5,11 @@
  * itself, and another tenant could choose a name with the same one. */
 #pragma once
 
-#include "base/checksum.h"
 #include "compute/broker/consume/arrivals.h"
 #include "compute/broker/clients/session.h"
 #include "compute/reach.h"
 #include "compute/router/forward_codec.h"
+#include "net/proto/custody.h"
 
 struct renewal;
 
@@ -32,7 +32,7 @@ void renewal_destroy(struct renewal *renewal);
 /* The number by which shards know a client; never 0. */
 static inline uint64_t renewal_client(struct instance_id instance, struct bytes client_id)
 {
-    return u64_max(checksum_xxh3_seeded(client_id, instance.value), 1);
+    return custody_client(instance, client_id);
 }
 
 /* As deliveries name it: XOR the number of this node's address, where the client has to acknowledge

@@ -37,6 +37,7 @@ struct grpc_given {
     struct shard_id shard;
     struct group_id group;
     struct topic_id topic;
+    uint64_t position; /* as shard_op.given, which shows that no reset has ended the receipts */
     uint64_t wait_ms;
     struct arrival receive;
     struct grpc_arrival arrival;
@@ -117,12 +118,16 @@ static void given_return(struct grpc_given *given, uint32_t i, const struct rout
     uint64_t now_ms = cluster_view_time_ms(broker->view);
 
     to->invisible = (struct shard_invisible){
-        .head = { .kind = SHARD_OP_INVISIBLE, .done = given_on_returned, .context = to },
+        .head = { .kind = SHARD_OP_INVISIBLE,
+            .done = given_on_returned,
+            .context = to,
+            .given = given->position },
         .group = given->group,
         .topic = given->topic,
         .queue = message->queue,
         .offset = message->offset,
         .attempt = message->attempt,
+        .is_return = broker_has_format(broker, FORMAT_CUSTODY),
         .invisible_ms = message->visible_at_ms > now_ms ? message->visible_at_ms - now_ms : 0
     };
     router_submit(broker->router, target, &to->call, &to->invisible.head,
@@ -192,6 +197,7 @@ struct grpc_given *grpc_given_create(struct grpc_op *op, struct consume_op *poll
     given->shard = poll->shard;
     given->group = poll->group;
     given->topic = poll->topic;
+    given->position = poll->given;
     given->is_repeatable = poll->attempt_id != 0;
     given->wait_ms = poll->invisible_ms / 3;
     given->count = poll->message_count;

@@ -6,6 +6,7 @@
 #include "compute/broker/consume/queue.h"
 #include "compute/broker/consume/unpack.h"
 #include "compute/broker/origin.h"
+#include "compute/broker/tenant.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_private.h"
@@ -106,11 +107,24 @@ const struct grpc_op_rpc grpc_queue_get_rpc = {
     .request = PB_DESCRIPTOR(get_offset_request), .run = get_run, .cancel = queue_cancel
 };
 
+/* Such a client overwrites a reset, so operators have to see it among the group's members. */
+static void update_answer(struct request *base)
+{
+    struct session *session =
+        broker_has_format(base->broker, FORMAT_CUSTODY) ? tenant_session(base) : NULL;
+
+    if (session != NULL && session->kind == SESSION_UNKNOWN) {
+        session->group = ((const struct queue_op *)base->state)->group;
+        session->has_set_offset = true;
+    }
+    grpc_op_answer_ok(base);
+}
+
 static void update_run(struct grpc_op *op)
 {
     const PB(UpdateOffsetRequest) *request = (const PB(UpdateOffsetRequest) *)op->request;
     struct queue_op *queue =
-        begin_of_group(op, request->group, request->message_queue, ACCESS_SUB, grpc_op_answer_ok);
+        begin_of_group(op, request->group, request->message_queue, ACCESS_SUB, update_answer);
 
     if (queue == NULL)
         return;

@@ -276,6 +276,7 @@ void remoting_pop(struct remoting_op *op)
     (void)text_copy(request->client_id, sizeof(request->client_id),
         client_id.size_bytes > 0 ? client_id : bytes_from_text(op->origin->address));
     receive->request = request;
+    receive->is_pop = true;
     request->state = receive;
     request_find_topic(request, remoting_op_field(op, "topic"), on_topic);
 }

@@ -483,7 +483,7 @@ static size_t encode(unsigned kind)
         .message_count = 2,
         .epoch = 21 };
     const struct shard_invisible receipt = { { .kind = SHARD_OP_INVISIBLE }, { 2 }, { 3 }, 4, 5, 6,
-        false, 7, 0 };
+        false, false, 7, 0 };
     const struct shard_interest interest = {
         .group = { 2 }, .topic = { 3 }, .filter.tags = keys, .filter.tag_count = 2
     };
@@ -574,7 +574,7 @@ Test(forward_codec, impossible_numbers)
         { 0, 20, 0 }, { 0, 20, SEND_MESSAGES_MAX + 1 }, /* messages of a send */
         { 1, 32, 0 },                                   /* queue_step */
         { 1, 36, 0 }, { 1, 36, 33 },                    /* message_max */
-        { 2, 40, 2 }, { 2, 40, 3 }, /* suspended, and no lite topic; neither an ack nor a change */
+        { 2, 40, 2 }, { 2, 40, 4 }, /* suspended, and no lite topic; neither an ack nor a change */
         { 4, 8, 0 }, { 4, 8, 3 },   /* more messages than were asked for */
         { 3, 24, 255 },             /* tags that are not there */
     };

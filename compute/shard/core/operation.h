@@ -176,7 +176,8 @@ struct shard_retry {
 #define SHARD_ORDER_BITS        7u
 
 struct shard_receive {
-    /* Status: OK (>= 1 message), NOT_FOUND (nothing now), OVERLOAD, NOT_OWNER, UNCERTAIN class */
+    /* Status: OK (>= 1 message), NOT_FOUND (nothing now), OVERLOAD, NOT_OWNER, UNCERTAIN class.
+     * With a client also CONFLICT (it is needed for trials) and IN_USE (it is reserved). */
     struct shard_op head;
     struct group_id group;            /* in */
     struct topic_id topic;            /* in */
@@ -191,7 +192,7 @@ struct shard_receive {
      * denied message. The status is DENIED if no message was taken for that reason. */
     struct bytes denials;
     /* in: a push delivery's client, which is renewed for while it lives, renew_ms_max in all;
-     * 0: none */
+     * 0: none. A POP consumer has a client, and no time for renewals. */
     uint64_t client;
     uint64_t
         receive; /* in: its number at the gateway, see compute/broker/consume/arrivals.h; 0: none */
@@ -253,6 +254,7 @@ struct shard_invisible {
     uint64_t offset;
     uint32_t attempt;
     bool is_suspend;             /* in, of a lite topic: the next delivery is no further attempt */
+    bool is_return;              /* in, from FORMAT_CUSTODY on: no consumer has got it */
     uint64_t invisible_ms;       /* in: from now; 0: visible at once */
     uint64_t invisible_until_ms; /* out */
 };

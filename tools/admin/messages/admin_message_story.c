@@ -163,7 +163,14 @@ static void detail_text(const struct story_event *event, const char *place, char
         (void)text_format(out, DETAIL_BYTES, "attempt %u, renewal %u, invisible until %s",
             event->attempt, event->count, until);
         return;
+    case STORY_SUSPECTED:
+        (void)text_format(out, DETAIL_BYTES,
+            "attempt %u had no answer, so it waits to be tried alone", event->attempt);
+        return;
     case STORY_NACKED:
+    case STORY_RETURNED:
+    case STORY_OVERDUE:
+    case STORY_ALONE:
         (void)text_format(
             out, DETAIL_BYTES, "attempt %u, visible again at %s", event->attempt, until);
         return;

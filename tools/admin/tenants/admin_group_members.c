@@ -27,7 +27,7 @@ static struct json_value *subscription_json(struct bytes topic, bool is_sql, str
 
 static struct json_value *grpc_json(const struct group_member *member)
 {
-    static const char *const kinds[] = { NULL, "push", "simple" };
+    static const char *const kinds[] = { NULL, "push", "simple", "pull" };
     struct json_value *object = json_make_object(), *list = json_make_array();
     struct reader in = { member->subscriptions };
     struct group_subscription subscription;

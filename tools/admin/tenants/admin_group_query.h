@@ -72,6 +72,15 @@ int admin_group_losses_ask(struct admin_meta *meta, struct group_id group, struc
 /* Puts the group's lost messages into "lost" and "losses". */
 int admin_group_losses_put(struct admin_group_query *query, struct json_value *object);
 
+/* admin_group_followers.c */
+/* Puts the number of message groups that wait for deliveries from before a reset into
+ * "staleBatches", in `object` and in those of its "members" that hold some. */
+int admin_group_stale_put(struct admin_group_query *query, struct json_value *object);
+/* Passes a reset on to the consumers that keep their own offsets, and names all consumers that will
+ * not follow it at once. `moves` are sorted by topic. A failure is only a warning. */
+void admin_group_followers_tell(
+    struct admin_group_query *query, const struct group_move *moves, uint32_t count);
+
 /* admin_group_unsubscribe.c: removes the query's only topic from the group, for `group delete
  * --topic`. It adds the outcome to the group's settings in `object`. */
 int admin_group_unsubscribe(struct admin_group_query *query, struct json_value *object);

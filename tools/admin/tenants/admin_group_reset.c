@@ -152,30 +152,10 @@ static int order(struct admin_group_query *query, const char *name, const struct
     }
     if (count > 0)
         *result = reset_json(query, name, reset, moves, count, code == ADMIN_DONE);
+    if (code == ADMIN_DONE)
+        admin_group_followers_tell(query, moves, count);
     mem_free(admin->mem, out.base);
     return code;
-}
-
-static bool is_broadcasting(const struct json_value *member)
-{
-    return json_get_bool(member, "broadcasting", false);
-}
-
-static void advise_if_broadcasting(struct admin_group_query *query)
-{
-    struct json_value *object = json_make_object();
-    char names[ADMIN_GROUP_NAMES_BYTES];
-
-    json_put(object, "members", json_make_array());
-    if (admin_group_members_classic(query, object) != ADMIN_DONE)
-        admin_warn(query->meta->admin);
-    if (admin_group_members_name(object, is_broadcasting, names))
-        admin_advise(query->meta->admin,
-            "warning: %s has broadcasting consumers: %s. They keep their own offsets, so this "
-            "command does not move them, and the group's lag says nothing about them. "
-            "`mqadmin resetOffsetByTime` can move them.",
-            query->what, names);
-    json_release(object);
 }
 
 int admin_group_reset_run(
@@ -198,8 +178,6 @@ int admin_group_reset_run(
         code = topics_find(&query, &reset.topics);
     if (code == ADMIN_DONE)
         code = order(&query, args->words[0], &reset, out);
-    if (code == ADMIN_DONE)
-        advise_if_broadcasting(&query);
     arena_deinit(&query.arena);
     return code;
 }

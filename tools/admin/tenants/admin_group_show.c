@@ -190,6 +190,7 @@ static int gather(struct admin_group_query *query, struct json_value *object)
     ADMIN_TRY(admin_group_losses_put(query, object));
     put_filters(query, object);
     ADMIN_TRY(admin_group_members_classic(query, object));
+    ADMIN_TRY(admin_group_stale_put(query, object));
     ADMIN_TRY(admin_group_members_locks(query, object));
     ADMIN_TRY(admin_group_queues_put(query, grpc_code != ADMIN_DONE, object));
     json_put_bool(object, "complete", grpc_code == ADMIN_DONE);

@@ -108,16 +108,18 @@ function queueCounts(assignments) {
   return counts;
 }
 
-function membersCard({ members = [], differingFilters = [], subscriptionsDiffer, namespacesDiffer, assignments }) {
+function membersCard({ members = [], differingFilters = [], subscriptionsDiffer, namespacesDiffer, staleBatches, assignments }) {
   const counts = queueCounts(assignments ?? []);
   const isSharing = ({ protocol, type, clientId }) => protocol === 'grpc' || type === 'pop' || (!counts.has(clientId) && members.some((other) => other.protocol === 'grpc' && other.clientId === clientId));
   const lines = (texts) => (texts.length === 0 ? DASH : texts.map((text) => h('div', null, h('code', null, text))));
   return card('members-card', t('Members'), null,
     (differingFilters.length > 0 || subscriptionsDiffer) && h('p.notice.warning', null, t('The members have different subscriptions, so the group may skip messages. Give all of them the same topics and filters.')),
+    staleBatches > 0 && h('p.notice.warning', null, t('Some message groups wait until their deliveries from before a reset are finished. Restart a consumer that is stuck.')),
     namespacesDiffer && h('p.notice.warning', null, t('The members have different namespaces. namespaceV2 separates nothing, so they share the same topics and this group. Give each stage its own instance.')),
     table({
       id: 'members', prefix: 'members', rows: members, key: ({ clientId, address: from }) => `${clientId} ${from}`, sort: 'clientId',
       columns: [{ name: 'clientId', title: t('Client'), kind: 'name', cell: (member) => [member.clientId, ' ', member.broadcasting && badge(t('broadcasting')),
+        member.staleBatches > 0 && badge(t('holds old deliveries'), 'warning'),
         namespacesDiffer && member.namespace && badge(member.namespace, 'warning'), member.duplicate && badge(t('duplicate id'), 'warning')] },
       protocolColumn(),
       { name: 'language', title: 'SDK', value: ({ language, version, type }) => [language, version, type].filter(Boolean).join(' '), isMinor: true },

@@ -79,12 +79,8 @@ static void send_table(struct remoting_peer *peer, const struct view_group *grou
 {
     struct remoting_out out;
 
-    remoting_out_init(&out, REMOTING_RESET_CLIENT_CODE);
-    remoting_out_put(&out, "topic", bytes_from_text(topic->name));
-    remoting_out_put(&out, "group", bytes_from_text(group->name));
-    remoting_out_put_number(&out, "timestamp", -1);
-    remoting_out_put(&out, "isForce", BYTES_LITERAL("true"));
-    out.body = table;
+    remoting_broadcast_request(
+        &out, bytes_from_text(group->name), bytes_from_text(topic->name), table);
     if (remoting_peer_tell(peer, &out))
         LOG_EVENT(peer->remoting->env, LOG_INFO, "group.cache_dropped",
             "instance=%llu group=%s topic=%s queues=%u address=%s",

@@ -12,6 +12,7 @@
 
 #include "compute/shard/core/admin/core_group.h"
 #include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/custody/core_custody.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/loss/core_loss.h"
@@ -264,8 +265,8 @@ static void position_write(struct shard_core *core, struct ask_work *work,
     core_lite_cancel_start(core, group);
     if (!move->holds_copies)
         core_loss_reset(core, group, offset);
-    struct record record = { .type = RECORD_RESET,
-        .offset = { resetting->reset.group, move->topic, move->queue, offset, true } };
+    struct record record =
+        core_custody_reset(core, resetting->reset.group, move->topic, move->queue, offset);
     (void)shard_core_write(core, &record);
     core_use_on_moved(core, &record.offset, true);
 }

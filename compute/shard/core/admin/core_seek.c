@@ -3,6 +3,7 @@
  * letters as they are. */
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/custody/core_custody.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/loss/core_loss.h"
@@ -54,8 +55,8 @@ static void write_position(struct shard_core *core, struct ask_work *work,
     work->has_written = true;
     core_lite_cancel_start(core, group);
     core_loss_reset(core, group, offset);
-    struct record record = { .type = RECORD_RESET,
-        .offset = { seeking->group, seeking->topic, seek->queue, offset, true } };
+    struct record record =
+        core_custody_reset(core, seeking->group, seeking->topic, seek->queue, offset);
     (void)shard_core_write(core, &record);
     core_use_on_moved(core, &record.offset, true);
 }

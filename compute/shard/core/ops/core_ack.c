@@ -1,5 +1,6 @@
 /* Ends or changes a delivery by its receipt: an acknowledgement, a new invisible time, or the move
  * to the dead letters. See core_consume.h. */
+#include "compute/shard/core/custody/core_custody.h"
 #include "compute/shard/core/ops/core_consume.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
@@ -31,7 +32,7 @@ static enum status delivery_check(
     return is_over ? STATUS_EXPIRED : STATUS_OK;
 }
 
-uint64_t core_ack_hide(
+static void hide(
     struct shard_core *core, const struct record_receipt *delivery, uint64_t visible_at_ms)
 {
     struct record record = { .type = RECORD_INVISIBLE,
@@ -42,7 +43,21 @@ uint64_t core_ack_hide(
             .count = 1,
             .entries = { { delivery->offset, delivery->attempt } } } };
 
-    return shard_core_write(core, &record);
+    (void)shard_core_write(core, &record);
+}
+
+/* A delivery without a client was returned before, or its consumer has answered after all. */
+static void take_back(
+    struct shard_core *core, const struct record_receipt *delivery, uint64_t visible_at_ms)
+{
+    const struct consumption *group =
+        shard_state_consumption(&core->state, delivery->group, delivery->topic, delivery->queue);
+    const struct unacked *unacked = consumption_find(group, delivery->offset);
+
+    if (unacked->client != 0)
+        core_custody_write(core, group, unacked, CUSTODY_RETURNED, visible_at_ms);
+    else
+        (void)shard_core_barrier(core);
 }
 
 enum status core_ack(struct shard_core *core, struct shard_ack *op)
@@ -65,11 +80,13 @@ enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *
 
     TRY(delivery_check(core, &delivery, STATUS_EXPIRED));
     op->invisible_until_ms = core->now_ms + op->invisible_ms;
-    op->head.wait.position = core_ack_hide(core, &delivery, op->invisible_until_ms);
-    if (op->is_suspend && op->queue >= LITE_QUEUE_FIRST) {
+    if (op->is_return)
+        take_back(core, &delivery, op->invisible_until_ms);
+    else
+        hide(core, &delivery, op->invisible_until_ms);
+    if (op->is_suspend && op->queue >= LITE_QUEUE_FIRST)
         core_lite_suspend(core, &delivery);
-        op->head.wait.position = shard_core_position(core);
-    }
+    op->head.wait.position = shard_core_position(core);
     return STATUS_OK;
 }
 
@@ -123,7 +140,7 @@ enum status core_dead_move(struct shard_core *core, const struct record_receipt 
     struct arena arena;
 
     if (!has_space_for_letters(core)) {
-        (void)core_ack_hide(core, delivery, core->now_ms + CORE_DEAD_LATER_MS);
+        hide(core, delivery, core->now_ms + CORE_DEAD_LATER_MS);
         return STATUS_FULL;
     }
     struct raw_block *block = raw_block_ref(cursor->block); /* its bytes stay where they are */

@@ -6,6 +6,8 @@
 #include "compute/shard/core/admin/core_group.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/custody/core_custody.h"
+#include "compute/shard/core/custody/core_trial.h"
 #include "compute/shard/core/load_reads.h"
 #include "compute/shard/core/ops/core_backlog.h"
 #include "compute/shard/core/ops/core_filter.h"
@@ -200,7 +202,7 @@ uint64_t core_plan_visible_ms(
 {
     uint64_t invisible_ms = op->invisible_ms;
 
-    if (op->client != 0)
+    if (op->client != 0 && op->renew_ms_max != 0)
         invisible_ms =
             u64_max(invisible_ms, retry_delay_ms(op->retry.kind, op->retry.fixed_ms, attempt));
     return core->now_ms + invisible_ms;
@@ -229,6 +231,20 @@ static enum look look_at_limits(
     return LOOK_TAKE;
 }
 
+static inline enum status look_at_filters(struct receive_work *work,
+    const struct message_cursor *cursor, const struct record_message *message, enum look *out)
+{
+    enum look look = work->filter_id == 0 && message->store_time_ms >= work->expired_ms
+                         ? LOOK_TAKE
+                         : core_judge(work, cursor, message);
+
+    if (work->op->denials.size_bytes > 0 && look == LOOK_TAKE &&
+        access_origin_covers(work->op->denials, message))
+        return STATUS_DENIED;
+    *out = look;
+    return STATUS_OK;
+}
+
 enum status core_plan_look(
     struct receive_work *work, const struct message_cursor *cursor, enum look *out)
 {
@@ -236,13 +252,42 @@ enum status core_plan_look(
     struct bytes body = core_find_body(cursor);
 
     TRY(record_message_peek(body, &message));
-    enum look look = work->filter_id == 0 && message.store_time_ms >= work->expired_ms
-                         ? LOOK_TAKE
-                         : core_judge(work, cursor, &message);
-    if (work->op->denials.size_bytes > 0 && look == LOOK_TAKE &&
-        access_origin_covers(work->op->denials, &message))
-        return STATUS_DENIED;
-    *out = look == LOOK_TAKE ? look_at_limits(work, &message, body.size_bytes) : look;
+    TRY(look_at_filters(work, cursor, &message, out));
+    if (*out == LOOK_TAKE)
+        *out = look_at_limits(work, &message, body.size_bytes);
+    return STATUS_OK;
+}
+
+static bool has_used_all_attempts(const struct shard_receive *op, const struct unacked *unacked)
+{
+    return op->retry.attempt_max > 0 && unacked->attempt >= op->retry.attempt_max &&
+           !unacked->is_suspended;
+}
+
+bool core_plan_is_dead(
+    const struct shard_core *core, const struct shard_receive *op, const struct unacked *unacked)
+{
+    return has_used_all_attempts(op, unacked) && !core_trial_is_owed(core, unacked);
+}
+
+/* A consumer without a client number cannot be reserved, so it gets a suspect like any retry. */
+enum status core_plan_look_due(struct receive_work *work, struct consumption *group,
+    struct unacked *unacked, const struct message_cursor *cursor, enum look *out)
+{
+    struct record_message message;
+
+    if (!has_used_all_attempts(work->op, unacked) || work->op->client == 0 || work->is_trial)
+        return core_plan_look(work, cursor, out);
+    TRY(record_message_peek(core_find_body(cursor), &message));
+    TRY(look_at_filters(work, cursor, &message, out));
+    if (*out != LOOK_TAKE)
+        return STATUS_OK;
+    *out = LOOK_STOP;
+    work->has_suspect = work->taken_count == 0;
+    if (unacked->lane != NULL) /* it no longer waits for a filter */
+        order_put_back(unacked->lane);
+    else
+        consumption_put_back(group, unacked);
     return STATUS_OK;
 }
 
@@ -337,13 +382,13 @@ enum status core_plan_take_due(struct shard_core *core, struct receive_work *wor
             plan_done(&plan, due[i]); /* trimmed */
             continue;
         }
-        if (core_plan_is_dead(work->op, due[i])) {
+        if (core_plan_is_dead(core, work->op, due[i])) {
             failure = core_plan_bury(core, work, group, &cursor, due[i]->attempt, &look);
             if (failure != STATUS_OK)
                 break;
             continue;
         }
-        failure = core_plan_look(work, &cursor, &look);
+        failure = core_plan_look_due(work, group, due[i], &cursor, &look);
         if (failure != STATUS_OK)
             break;
         if (look == LOOK_SKIP) {
@@ -690,12 +735,20 @@ static enum status receive_step(struct shard_core *core, struct receive_work *wo
     }
     if (work->is_throttled || (work->op->order & SHARD_ORDER_REPEAT_ONLY) != 0)
         return work->is_throttled ? STATUS_THROTTLED : STATUS_NOT_FOUND;
-    if (work->op->filter.lite_client != 0) {
+    enum status trial =
+        core->reservations != NULL ? core_trial_receive(core, work) : STATUS_NOT_FOUND;
+    if (trial == STATUS_NOT_FOUND && work->op->filter.lite_client != 0) {
         subscribe(core, work);
         core_lite_take(core, work);
-    } else {
+    } else if (trial == STATUS_NOT_FOUND) {
         TRY(take_from_topic(core, work));
     }
+    if (work->has_suspect)
+        core_trial_postpone(core, work);
+    if (work->has_suspect || trial != STATUS_NOT_FOUND) /* the hint was for any member */
+        core_interest_offer(core, work->op->topic, work->op->group);
+    if (work->has_suspect || trial == STATUS_IN_USE)
+        return work->has_suspect ? STATUS_CONFLICT : STATUS_IN_USE;
     if ((work->op->order != 0 || work->has_released) && work->op->filter.lite_client == 0 &&
         work->taken_count > 0) /* it may have found more lanes */
         core_interest_offer(core, work->op->topic, work->op->group);
@@ -706,7 +759,9 @@ static enum status receive_step(struct shard_core *core, struct receive_work *wo
     bool is_again = work->op->head.wait.load_position != SHARD_NO_POSITION || work->scan_left == 0;
     if (is_again || (work->has_more && work->failure == STATUS_OK))
         return STATUS_AGAIN;
-    return work->failure != STATUS_OK ? work->failure : STATUS_NOT_FOUND;
+    if (work->failure != STATUS_OK)
+        return work->failure;
+    return work->is_trial ? STATUS_IN_USE : STATUS_NOT_FOUND;
 }
 
 enum status core_receive(struct shard_core *core, struct receive_work *work)
@@ -729,6 +784,7 @@ enum status core_receive(struct shard_core *core, struct receive_work *work)
     work->rules = shard_core_metering(core);
     work->bury_left = BURY_MAX;
     work->has_more = work->is_throttled = work->waits_for_fresh = work->has_left = false;
+    work->is_trial = work->has_suspect = false;
     work->visible_at_ms = core->now_ms + op->invisible_ms;
     work->renew_until_ms = core->now_ms + op->renew_ms_max;
     work->filters = core_filter_polled(core, op->topic, op->group, &op->filter, work->filter_id);
@@ -800,8 +856,13 @@ void core_receive_give_back(struct shard_core *core, struct receive_work *work)
 
         if (work->op->attempt_id != 0 && is_shared(core, work, &delivery))
             continue;
-        if (!core_group_was_reset(core, delivery.group, delivery.topic, delivery.queue,
-                work->op->head.wait.position + 1))
-            (void)core_ack_hide(core, &delivery, visible_at_ms);
+        const struct consumption *group =
+            shard_state_consumption(&core->state, delivery.group, delivery.topic, delivery.queue);
+        const struct unacked given = { .offset = taken->offset, .attempt = taken->attempt };
+        if (group != NULL &&
+            (order_stale_find(group->order, given.offset, given.attempt) != NULL ||
+                !core_group_was_reset(core, delivery.group, delivery.topic, delivery.queue,
+                    work->op->head.wait.position + 1)))
+            core_custody_write(core, group, &given, CUSTODY_RETURNED, visible_at_ms);
     }
 }

@@ -72,6 +72,8 @@ struct receive_work {
     bool is_paused;       /* the budget for filters stopped it */
     bool has_left;        /* it has met messages that wait for a filter */
     bool has_released;    /* it has freed lanes of a group that is no longer ordered */
+    bool is_trial;        /* it serves a reserved client (core_trial.h) */
+    bool has_suspect;     /* it has met a message that needs a trial, before it took any */
     uint32_t bury_left;   /* dead letters that may still be written in this call */
     uint64_t bytes;       /* taken so far */
     uint32_t scan_left;   /* messages that may still be looked at in this call */
@@ -101,8 +103,8 @@ struct receive_work {
 void core_receive_init(struct receive_work *work, struct shard_receive *op, struct mem *mem);
 void core_receive_deinit(struct receive_work *work);
 /* OK: taken, op->wait.position is set; answer when it is durable. NOT_FOUND, OVERLOAD, THROTTLED:
- * the answer. AGAIN: nothing taken yet; load wait.load_position, if there is one, and call again,
- * with wait.is_resting in a later turn of the loop.
+ * the answer, as are CONFLICT and IN_USE (core_trial.h). AGAIN: nothing taken yet; load
+ * wait.load_position, if there is one, and call again, with wait.is_resting in a later turn.
  * With OK that is what was passed over, worth loading for the next receive. CORRUPT, UNAVAILABLE:
  * what is there cannot be read, and nothing else is there. */
 MUST_USE enum status core_receive(struct shard_core *core, struct receive_work *work);

@@ -365,7 +365,7 @@ static bool is_held_by_order(const struct shard_state *state, const struct inter
         const struct consumption *group = shard_state_group(state->queues[i], set->group);
 
         if (group != NULL &&
-            (group->order != NULL ? group->order->out_count > 0
+            (group->order != NULL ? group->order->out_count + group->order->stale.count > 0
                                   : group->is_draining && group->waiting.count > 0))
             return true;
     }

@@ -83,7 +83,7 @@ static bool has_batch_out(const struct shard_core *core, const struct consumptio
         if (open[i]->by_time.key > core->now_ms)
             return true;
     }
-    return false;
+    return order_stale_count(group) > 0;
 }
 
 static bool is_start_due(const struct shard_core *core, const struct consumption *group)

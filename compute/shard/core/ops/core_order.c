@@ -3,6 +3,7 @@
 #include "compute/shard/core/ops/core_order.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/custody/core_custody.h"
 #include "compute/shard/core/ops/core_judge.h"
 #include "compute/shard/core/ops/core_plan.h"
 #include "compute/shard/core/ops/core_waiting.h"
@@ -84,7 +85,7 @@ bool core_order_is_available(const struct shard_core *core, const struct consump
 
     if (first != NULL && first->key <= core->now_ms)
         return true;
-    return group->unacked_count < max &&
+    return group->unacked_count + group->order->stale.count < max &&
            (group->order->free != NULL ||
                (group->next < group->queue->next_offset && lane_count(group) < max));
 }
@@ -431,7 +432,8 @@ static void write_entries(
  * the first attempt is the last, those behind a message that fails would die untried. */
 static uint32_t batch_space(const struct visit *visit)
 {
-    uint32_t max = shard_core_unacked_max(visit->core), count = visit->group->unacked_count;
+    uint32_t max = shard_core_unacked_max(visit->core);
+    uint32_t count = visit->group->unacked_count + order_stale_count(visit->group);
 
     if (count >= max)
         return 0;
@@ -553,9 +555,11 @@ static enum status take_due_lane(struct visit *visit, uint64_t key)
     struct order_lane *lane;
     enum look look = LOOK_SKIP;
 
+    if ((lane = order_find(visit->group->order, key)) != NULL && lane->stale != NULL)
+        core_custody_write(visit->core, visit->group, lane->stale, CUSTODY_FINISHED, 0);
     while (look == LOOK_SKIP && (lane = order_find(visit->group->order, key)) != NULL &&
            lane->out_count > 0 && lane->out[0]->by_time.key <= visit->core->now_ms) {
-        const struct unacked *first = lane->out[0];
+        struct unacked *first = lane->out[0];
         struct message_cursor cursor;
         enum status status = core_order_find(visit->core, lane, first->offset, &cursor);
 
@@ -563,13 +567,13 @@ static enum status take_due_lane(struct visit *visit, uint64_t key)
             visit_miss(visit, first->offset, cursor.position);
             break;
         }
-        if (status == STATUS_OK && core_plan_is_dead(visit->work->op, first)) {
+        if (status == STATUS_OK && core_plan_is_dead(visit->core, visit->work->op, first)) {
             TRY(core_plan_bury(
                 visit->core, visit->work, visit->group, &cursor, first->attempt, &look));
             continue;
         }
         if (status == STATUS_OK)
-            TRY(core_plan_look(visit->work, &cursor, &look));
+            TRY(core_plan_look_due(visit->work, visit->group, first, &cursor, &look));
         if (look == LOOK_TAKE)
             return take_again(visit, lane, &cursor);
         if (look == LOOK_SKIP)
@@ -767,7 +771,7 @@ void core_order_release(
 {
     const struct shard_queue *queue = group->queue;
 
-    if (group->order->out_count == 0 && group->order->lanes.count > 0)
+    if (group->order->out_count + group->order->stale.count == 0 && group->order->lanes.count > 0)
         return;
     (void)shard_core_write(core,
         &(struct record){ .type = RECORD_RELEASE,

@@ -34,10 +34,16 @@ struct message_cursor core_plan_cursor(
 /* Takes, ends or sets aside these visible deliveries, which have no lane, and writes that. */
 MUST_USE enum status core_plan_take_due(struct shard_core *core, struct receive_work *work,
     struct consumption *group, struct unacked *const *due, uint32_t count);
+/* Returns true if this visible delivery has to become a dead letter. */
+bool core_plan_is_dead(
+    const struct shard_core *core, const struct shard_receive *op, const struct unacked *unacked);
 /* It was delivered as often as it may. LOOK_STOP: not now. */
 MUST_USE enum status core_plan_bury(struct shard_core *core, struct receive_work *work,
     struct consumption *group, const struct message_cursor *cursor, uint32_t attempt,
     enum look *out);
+/* As core_plan_look(), for a visible delivery that is not dead. It stops at a suspect. */
+MUST_USE enum status core_plan_look_due(struct receive_work *work, struct consumption *group,
+    struct unacked *unacked, const struct message_cursor *cursor, enum look *out);
 /* A block is in no memory: what is there is gone on with, and the first miss is loaded. With a
  * group, its next receive begins at this queue. */
 void core_plan_miss(struct shard_core *core, struct receive_work *work,
@@ -45,13 +51,8 @@ void core_plan_miss(struct shard_core *core, struct receive_work *work,
 
 static inline bool core_plan_may_take(const struct receive_work *work)
 {
-    return work->taken_count < work->op->message_max && !work->is_throttled && !work->is_paused;
-}
-
-static inline bool core_plan_is_dead(const struct shard_receive *op, const struct unacked *unacked)
-{
-    return op->retry.attempt_max > 0 && unacked->attempt >= op->retry.attempt_max &&
-           !unacked->is_suspended;
+    return work->taken_count < work->op->message_max && !work->is_throttled && !work->is_paused &&
+           !work->has_suspect;
 }
 
 /* Of its next delivery. */
@@ -63,6 +64,3 @@ static inline uint32_t core_plan_attempt(const struct unacked *unacked)
  * record keeps it invisible for a while. OVERLOAD: nothing happened. CORRUPT. */
 MUST_USE enum status core_dead_move(struct shard_core *core, const struct record_receipt *delivery,
     const struct shard_retry *retry, const struct message_cursor *cursor);
-/* In core_ack.c. Writes a new invisible time, and returns the position of its block. */
-uint64_t core_ack_hide(
-    struct shard_core *core, const struct record_receipt *delivery, uint64_t visible_at_ms);

@@ -1,6 +1,9 @@
 /* See core_renew.h. */
 #include "compute/shard/core/ops/core_renew.h"
 
+#include "compute/shard/core/custody/core_custody.h"
+#include "compute/shard/core/state/order.h"
+
 void core_renew_deinit(struct shard_core *core)
 {
     mem_free(core->mem, core->clients);
@@ -62,38 +65,6 @@ static void forget(struct shard_core *core, uint64_t silence_ms, uint64_t gone)
 
 /* ---- records ------------------------------------------------------------------------- */
 
-/* Deliveries of one group in one queue that go into one record: they have one time. */
-struct renewal {
-    struct shard_core *core;
-    const struct consumption *group;
-    struct record record;
-};
-
-static void renewal_write(struct renewal *renewal)
-{
-    struct record_consume *record = &renewal->record.consume;
-
-    if (record->count == 0)
-        return;
-    record->group = renewal->group->group;
-    record->topic = renewal->group->queue->topic;
-    record->queue = renewal->group->queue->queue;
-    (void)shard_core_write(renewal->core, &renewal->record);
-    renewal->core->renew_count += renewal->record.type == RECORD_RENEW ? record->count : 0;
-    record->count = 0;
-}
-
-static void renewal_add(
-    struct renewal *renewal, const struct unacked *unacked, uint64_t visible_at_ms)
-{
-    struct record_consume *record = &renewal->record.consume;
-
-    if (record->count == RECORD_ENTRIES_MAX || record->visible_at_ms != visible_at_ms)
-        renewal_write(renewal);
-    record->visible_at_ms = visible_at_ms;
-    record->entries[record->count++] = (struct record_entry){ unacked->offset, unacked->attempt };
-}
-
 /* It lives, and can still say at that address what became of the message. */
 static bool is_heard(
     const struct shard_core *core, uint64_t receiver, const struct shard_clients *clients)
@@ -136,49 +107,70 @@ static uint64_t renewed_until_ms(const struct shard_core *core, const struct una
     return at_ms - now_ms > clients->period_ms / 2 || until_ms <= at_ms ? 0 : until_ms;
 }
 
-static void each_group(struct shard_core *core,
-    void (*visit)(struct renewal *renewal, const struct unacked *unacked, const void *argument),
-    enum record_type type, const void *argument)
+typedef void (*renew_visit)(struct custody_batch *batch, const struct unacked *unacked,
+    const struct shard_clients *clients);
+
+static void each_delivery(struct shard_core *core, const struct consumption *group,
+    renew_visit visit, enum custody custody, const struct shard_clients *clients)
+{
+    struct custody_batch batch;
+    const struct unacked *unacked;
+
+    core_custody_begin(&batch, core, group, custody);
+    for (uint32_t at = 0;
+        group->renewed_count > 0 && (unacked = consumption_next(group, &at)) != NULL;) {
+        if (unacked->client != 0)
+            visit(&batch, unacked, clients);
+    }
+    for (uint32_t i = 0; custody != CUSTODY_OVERDUE && i < order_stale_count(group); i++) {
+        if (order_stale_at(group, i)->client != 0)
+            visit(&batch, order_stale_at(group, i), clients);
+    }
+    core_custody_flush(&batch);
+}
+
+/* Visits all deliveries that name a client. Those that `visit` adds get this custody. */
+static void each_group(struct shard_core *core, renew_visit visit, enum custody custody,
+    const struct shard_clients *clients)
 {
     for (uint32_t i = 0; i < core->state.queue_count; i++) {
         const struct shard_queue *queue = core->state.queues[i];
 
         for (uint32_t k = 0; k < queue->group_count; k++) {
-            struct renewal renewal = {
-                .core = core, .group = queue->groups[k], .record.type = type
-            };
-            struct unacked *found[RECORD_ENTRIES_MAX];
-            uint64_t from = 0;
-            uint32_t count;
-
-            while ((count = consumption_renewed(
-                        queue->groups[k], from, found, ARRAY_COUNT(found))) > 0) {
-                from = found[count - 1]->offset + 1;
-                for (uint32_t n = 0; n < count; n++)
-                    visit(&renewal, found[n], argument);
-                renewal_write(&renewal);
-            }
+            if (queue->groups[k]->renewed_count > 0 || order_stale_count(queue->groups[k]) > 0)
+                each_delivery(core, queue->groups[k], visit, custody, clients);
         }
     }
 }
 
-static void renew_one(struct renewal *renewal, const struct unacked *unacked, const void *argument)
+static void renew_one(
+    struct custody_batch *batch, const struct unacked *unacked, const struct shard_clients *clients)
 {
-    uint64_t until_ms =
-        renewed_until_ms(renewal->core, unacked, (const struct shard_clients *)argument);
+    uint64_t until_ms = renewed_until_ms(batch->core, unacked, clients);
 
     if (until_ms != 0)
-        renewal_add(renewal, unacked, until_ms);
+        core_custody_add(batch, unacked, until_ms);
+}
+
+/* Its client is alive, but it is renewed no more. So its end will be a failure of its own. */
+static void time_out_one(
+    struct custody_batch *batch, const struct unacked *unacked, const struct shard_clients *clients)
+{
+    uint64_t now_ms = batch->core->now_ms, at_ms = unacked->by_time.key;
+
+    if (unacked->custody == CUSTODY_PLAIN && unacked->receive == 0 && at_ms > now_ms &&
+        at_ms - now_ms <= clients->period_ms / 2 && unacked->renew_until_ms <= at_ms &&
+        is_heard(batch->core, unacked->client, clients))
+        core_custody_add(batch, unacked, at_ms);
 }
 
 /* Nobody has it: it comes when its time is over, and is renewed for nobody. */
-static void lose_one(struct renewal *renewal, const struct unacked *unacked, const void *argument)
+static void lose_one(
+    struct custody_batch *batch, const struct unacked *unacked, const struct shard_clients *clients)
 {
-    const struct shard_clients *clients = (const struct shard_clients *)argument;
-
     if (unacked->receive != 0 && is_lost(clients, unacked->receive))
-        renewal_add(renewal, unacked,
-            u64_min(unacked->by_time.key, renewal->core->now_ms + clients->period_ms));
+        core_custody_add(batch, unacked,
+            u64_min(unacked->by_time.key, batch->core->now_ms + clients->period_ms));
 }
 
 void core_renew_seen(struct shard_core *core, const struct shard_clients *clients)
@@ -191,27 +183,28 @@ void core_renew_seen(struct shard_core *core, const struct shard_clients *client
     if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
         return; /* the next time */
     if (clients->lost_count > 0)
-        each_group(core, lose_one, RECORD_INVISIBLE, clients);
+        each_group(core, lose_one, CUSTODY_RETURNED, clients);
     if (core->client_count > 0)
-        each_group(core, renew_one, RECORD_RENEW, clients);
+        each_group(core, renew_one, CUSTODY_PLAIN, clients);
+    if (core->client_count > 0 && core_custody_is_stored(core))
+        each_group(core, time_out_one, CUSTODY_OVERDUE, clients);
 }
 
 static void give_back_one(
-    struct renewal *renewal, const struct unacked *unacked, const void *argument)
+    struct custody_batch *batch, const struct unacked *unacked, const struct shard_clients *clients)
 {
-    uint64_t at_ms = renewal->core->now_ms + CORE_RENEW_GONE_MS;
-    const struct shard_clients *clients = (const struct shard_clients *)argument;
+    uint64_t at_ms = batch->core->now_ms + CORE_RENEW_GONE_MS;
     bool is_its = unacked->client == clients->ids[0];
 
     for (uint32_t i = 0; i < clients->place_count; i++)
         is_its |= (unacked->client ^ clients->places[i]) == clients->ids[0];
     if (is_its && unacked->by_time.key > at_ms)
-        renewal_add(renewal, unacked, at_ms);
+        core_custody_add(batch, unacked, at_ms);
 }
 
 void core_renew_gone(struct shard_core *core, const struct shard_clients *clients)
 {
     forget(core, UINT64_MAX, clients->ids[0]);
     if (!shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
-        each_group(core, give_back_one, RECORD_INVISIBLE, clients);
+        each_group(core, give_back_one, CUSTODY_RETURNED, clients);
 }

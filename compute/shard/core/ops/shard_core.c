@@ -11,6 +11,7 @@
 #include "compute/shard/core/classic/core_member.h"
 #include "compute/shard/core/ops/core_page.h"
 #include "compute/shard/core/ops/core_renew.h"
+#include "compute/shard/core/custody/core_trial.h"
 #include "compute/shard/core/ops/core_timer.h"
 #include "compute/shard/core/runs/core_run.h"
 #include "compute/shard/core/runs/core_tags.h"
@@ -99,6 +100,7 @@ void shard_core_deinit(struct shard_core *core)
     mem_free(core->mem, core->part);
     mem_free(core->mem, core->tallies);
     core_renew_deinit(core);
+    core_trial_deinit(core);
     core_use_deinit(core);
     sent_ids_deinit(&core->sent_back, core->mem);
     for (uint32_t i = 0; i < core->interest_count; i++)

@@ -194,6 +194,7 @@ struct shard_core {
     /* Clients that gateways said live, by the number that deliveries carry. Not of the log. */
     struct core_client *clients; /* by id */
     uint32_t client_count, client_capacity;
+    struct trial_reservation *reservations; /* owned: core_trial.c's list */
 
     uint64_t message_count, delivery_count, ack_count; /* since it serves */
     uint64_t duplicate_count, dead_count, renew_count;

@@ -21,6 +21,7 @@ enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJEC
 #define OBJECT_READERS  56 /* before a queue and its lanes, which are followed by its readers */
 #define OBJECT_HANDLED  64 /* before all of these, which are followed by the handled letters */
 #define OBJECT_SETTLED  72 /* with the fields that SKIP records set, before all else of a group */
+#define OBJECT_CUSTODY  88 /* before that, and the group is followed by its custody */
 
 #define MARK_COPIED 4u /* among the marks of OBJECT_MARKS: consumption.is_copied */
 
@@ -47,7 +48,8 @@ size_t checkpoint_object_bytes(
         return head_bytes + queue_index_bytes(&queue->index) + half_set_bytes(queue->halves);
     return head_bytes + (queue->lite_name != NULL ? lite_state_object_bytes(consumption) : 0) +
            (consumption == NULL ? queue_index_bytes(&queue->index)
-                                : consumption_bytes(consumption));
+                                : consumption_bytes(consumption) +
+                                      custody_state_bytes(consumption));
 }
 
 /* A group with lanes, or with offsets that wait for a filter. */
@@ -64,7 +66,7 @@ static void ordered_encode(struct writer *out, const struct consumption *consump
         offset_set_encode(out, &consumption->waiting);
 }
 
-void checkpoint_object_encode(
+static void object_encode(
     struct writer *out, const struct shard_queue *queue, const struct consumption *consumption)
 {
     enum consumption_form form =
@@ -122,6 +124,18 @@ void checkpoint_object_encode(
         reader_set_encode(out, queue->readers);
     if (queue->handled != NULL)
         offset_set_encode(out, queue->handled);
+}
+
+void checkpoint_object_encode(
+    struct writer *out, const struct shard_queue *queue, const struct consumption *consumption)
+{
+    bool has_custody = consumption != NULL && !custody_state_is_empty(consumption);
+
+    if (has_custody)
+        writer_u8(out, OBJECT_CUSTODY);
+    object_encode(out, queue, consumption);
+    if (has_custody)
+        custody_state_encode(out, consumption);
 }
 
 size_t checkpoint_slice_bytes(const struct shard_queue *queue, uint64_t slice)
@@ -501,11 +515,30 @@ static enum status settled_object_decode(
     return STATUS_OK;
 }
 
+static enum status custody_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key)
+{
+    uint8_t kind;
+
+    TRY(reader_u8(in, &kind));
+    bool is_settled = reader_left(in) > 0 && in->rest.base[0] == OBJECT_SETTLED;
+    TRY(is_settled ? settled_object_decode(in, state, key) : marked_object_decode(in, state, key));
+    struct consumption *group = shard_state_consumption(
+        state, (struct group_id){ key->group }, (struct topic_id){ key->topic }, key->queue);
+    if (group == NULL)
+        return STATUS_INVALID;
+    enum status status = custody_state_decode(in, group);
+    shard_state_schedule(state, group);
+    return status;
+}
+
 enum status checkpoint_object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
     uint8_t kind;
 
+    if (reader_left(in) > 0 && in->rest.base[0] == OBJECT_CUSTODY)
+        return custody_object_decode(in, state, key);
     if (reader_left(in) > 0 && in->rest.base[0] == OBJECT_SETTLED)
         return settled_object_decode(in, state, key);
     if (reader_left(in) == 0 || in->rest.base[0] != OBJECT_HANDLED)

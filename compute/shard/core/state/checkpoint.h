@@ -17,24 +17,27 @@
  * Before a group that was reset stand 24:u8 and its reset_mark. Before that, a group with marks
  * (record.h) has 40:u8 and marks:u8; 4 is added to them if a mirror has copied its position.
  * Before all that, a group may have 72:u8, its `settled` and its `filtered_from`.
+ * Around all that, a group may have 88:u8 and the custody of its deliveries (custody_state.h).
  * A queue that a mirror writes to stands between 48:u8 and its lanes (lane_set.h).
  * Around all that, a queue with readers has 56:u8 and its readers (reader_set.h).
  * Around that again, a queue with handled dead letters has 64:u8 and their offsets (offset_set.h).
  * Kinds 20 and 21 are in lite_state.h. */
 #pragma once
 
-#include "compute/shard/core/state/order.h"
+#include "compute/shard/core/custody/custody_state.h"
 #include "compute/shard/core/state/shard_state.h"
 
 #define CHECKPOINT_PART_BYTES      (256u << 10) /* an object that is larger has a part of its own */
 #define CHECKPOINT_QUEUE_BYTES_MAX (148 + QUEUE_INDEX_LINKED_BYTES_MAX * QUEUE_INDEX_ENTRIES_MAX)
 
 static_assert(CHECKPOINT_QUEUE_BYTES_MAX < RECORD_PART_BYTES_MAX, "a queue fits");
-static_assert(40 + (CONSUMPTION_ENTRY_BYTES + ORDER_ENTRY_BYTES) * CONSUMPTION_UNACKED_MAX +
+static_assert(40 +
+                      (CONSUMPTION_ENTRY_BYTES + ORDER_ENTRY_BYTES + CUSTODY_ENTRY_BYTES) *
+                          CONSUMPTION_UNACKED_MAX +
                       ORDER_LANE_BYTES * ORDER_LANES_MAX + 128 <
                   RECORD_PART_BYTES_MAX,
     "a group fits");
-static_assert(40 + CONSUMPTION_ENTRY_BYTES * CONSUMPTION_UNACKED_MAX +
+static_assert(40 + (CONSUMPTION_ENTRY_BYTES + CUSTODY_ENTRY_BYTES) * CONSUMPTION_UNACKED_MAX +
                       OFFSET_SET_WORD_BYTES * OFFSET_SET_WORDS_MAX + 128 <
                   RECORD_PART_BYTES_MAX,
     "a group with offsets that wait fits");

@@ -151,14 +151,17 @@ uint32_t consumption_announce(struct consumption *consumption, uint64_t now_ms)
         heap_insert(&consumption->ready, first);
         count++;
     }
-    return count;
+    return count + (consumption->order == NULL ? 0 : order_announce(consumption->order, now_ms));
 }
 
 uint64_t consumption_wake_at_ms(const struct consumption *consumption)
 {
     const struct heap_node *first = heap_first(&consumption->by_time);
+    uint64_t at_ms = first == NULL ? UINT64_MAX : first->key;
 
-    return first == NULL ? UINT64_MAX : first->key;
+    if (consumption->order != NULL && consumption->order->stale_by_time.count > 0)
+        at_ms = u64_min(at_ms, heap_first(&consumption->order->stale_by_time)->key);
+    return at_ms;
 }
 
 /* Holes out, the rest down; grows only if more than half is in use. */
@@ -252,6 +255,7 @@ void consumption_set_client(struct consumption *consumption, struct unacked *ent
     consumption->renewed_count += client != 0;
     consumption->renewed_count -= entry->client != 0;
     entry->client = client;
+    entry->custody = CUSTODY_PLAIN;
     entry->renew_until_ms = client == 0 ? 0 : renew_until_ms;
     consumption_arrived(consumption, entry);
     entry->receive = client == 0 ? 0 : receive;
@@ -262,22 +266,6 @@ void consumption_arrived(struct consumption *consumption, struct unacked *entry)
 {
     consumption->unsure_count -= entry->receive != 0;
     entry->receive = 0;
-}
-
-uint32_t consumption_renewed(
-    const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max)
-{
-    uint32_t count = 0;
-
-    if (consumption->renewed_count == 0)
-        return 0;
-    for (uint32_t i = slot_index(consumption, from); i < consumption->count && count < max; i++) {
-        struct unacked *entry = consumption->slots[consumption->first + i].entry;
-
-        if (entry != NULL && entry->client != 0)
-            out[count++] = entry;
-    }
-    return count;
 }
 
 uint32_t consumption_laneless(

@@ -26,6 +26,9 @@ struct unacked {
     struct heap_node by_time; /* key: visible_at_ms */
     bool is_ready;            /* in `ready` instead of `by_time` */
     bool is_suspended;        /* of a lite topic: its next delivery has the same attempt */
+    uint8_t custody;          /* enum custody, of the newest delivery */
+    uint8_t trial_count;      /* how often it was tried alone */
+    bool is_undisturbed;      /* not of the log: this owner knows that its trial is truly alone */
     uint32_t attempt;         /* of the newest delivery */
     uint64_t offset;
     /* Renewed while this client lives, until then; 0: not. */
@@ -60,6 +63,7 @@ struct consumption {
     uint32_t unacked_count;
     uint32_t renewed_count; /* of them, those with a client */
     uint32_t unsure_count;  /* of those, the ones that may not have arrived */
+    bool has_custody;       /* not of the log; false: no delivery has a custody or had a trial */
     struct order *order;    /* owned; NULL: it is not ordered, or has looked at nothing yet */
     /* Never delivered, and wanted by another filter than the one that passed them. It is empty
      * while there is an `order`. */
@@ -121,12 +125,21 @@ void consumption_set_client(struct consumption *consumption, struct unacked *ent
     uint64_t renew_until_ms, uint64_t receive);
 /* Its client has it. */
 void consumption_arrived(struct consumption *consumption, struct unacked *entry);
-/* Up to `max` deliveries with a client from `from` on, by offset; returns how many. */
-uint32_t consumption_renewed(
-    const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max);
 /* Up to `max` deliveries, by offset; returns how many. */
 uint32_t consumption_oldest(
     const struct consumption *consumption, struct unacked **out, uint32_t max);
+/* Returns the delivery with the lowest offset from the position *at on, and moves *at behind it.
+ * *at starts at 0, and is valid until a delivery is added or removed. NULL: there is no more. */
+static inline struct unacked *consumption_next(const struct consumption *consumption, uint32_t *at)
+{
+    while (*at < consumption->count) {
+        struct unacked *entry = consumption->slots[consumption->first + (*at)++].entry;
+
+        if (entry != NULL)
+            return entry;
+    }
+    return NULL;
+}
 /* Time was set back by so much: what is left of each invisible time stays. */
 void consumption_set_back(struct consumption *consumption, uint64_t back_ms);
 /* It goes on at `offset`: what was delivered is no longer its. */

@@ -65,6 +65,7 @@ static struct order *order_make(struct consumption *group)
     *group->order = (struct order){ .group = group, .mem = mem, .sweep = 1 };
     heap_init(&group->order->busy, mem);
     heap_init(&group->order->by_from, mem);
+    heap_init(&group->order->stale_by_time, mem);
     return group->order;
 }
 
@@ -73,6 +74,7 @@ static void lane_free(struct order_lane *lane)
     struct mem *mem = lane->order->mem;
 
     mem_free(mem, lane->out);
+    mem_free(mem, lane->stale);
     mem_free(mem, lane->hints);
     mem_free(mem, lane);
 }
@@ -82,6 +84,7 @@ void order_clear(struct order *order)
 {
     heap_deinit(&order->busy);
     heap_deinit(&order->by_from);
+    heap_deinit(&order->stale_by_time);
     for (uint32_t i = 0; i < order->lanes.count; i++) {
         struct order_lane *lane = order->lanes.slots[i].lane;
 
@@ -90,6 +93,7 @@ void order_clear(struct order *order)
         lane_free(lane);
     }
     order->lanes.count = order->attempts.count = order->free_count = order->out_count = 0;
+    order->stale.count = 0;
     order->free = NULL;
     order->waiting_count = order->hint_count = 0;
     order->sweep_from = order->sweep_at = order->sweep_position = 0;
@@ -100,6 +104,7 @@ void order_destroy(struct order *order)
     order_clear(order);
     mem_free(order->mem, order->lanes.slots);
     mem_free(order->mem, order->attempts.slots);
+    mem_free(order->mem, order->stale.slots);
     order->group->order = NULL;
     mem_free(order->mem, order);
 }
@@ -222,10 +227,11 @@ static void lane_find_time(struct order_lane *lane)
 static void lane_settle(struct order_lane *lane)
 {
     struct order *order = lane->order;
+    bool is_busy = lane->out_count > 0 || lane->stale != NULL;
 
     order_put_back(lane);
-    lane_set_free(lane, lane->out_count == 0 && lane->waiting_count > 0);
-    if (lane->out_count > 0 || lane->waiting_count > 0)
+    lane_set_free(lane, !is_busy && lane->waiting_count > 0);
+    if (is_busy || lane->waiting_count > 0)
         return;
     table_remove(&order->lanes, lane->key, lane);
     lane_free(lane);
@@ -264,6 +270,7 @@ uint64_t order_memory(const struct order *order)
     const size_t lane_bytes = sizeof(struct order_lane) + 3 * sizeof(struct order_slot);
 
     return sizeof(*order) + order->lanes.count * lane_bytes +
+           order->stale.count * sizeof(struct unacked) +
            order->hint_count * sizeof(struct order_hint);
 }
 
@@ -336,6 +343,10 @@ void order_on_drop(const struct unacked *entry)
 
 static void lane_release(struct order_lane *lane)
 {
+    if (lane->stale != NULL) {
+        order_stale_end(lane->stale);
+        return;
+    }
     order_put_back(lane);
     for (uint32_t i = 0; i < lane->out_count; i++)
         lane->out[i]->lane = NULL;
@@ -380,9 +391,93 @@ void order_set_back(struct order *order, uint64_t back_ms)
 {
     for (uint32_t i = 0; i < order->lanes.count; i++) {
         struct heap_node *node = &order->lanes.slots[i].lane->by_time;
+        struct unacked *stale = order->lanes.slots[i].lane->stale;
 
         node->key -= u64_min(node->key, back_ms); /* in place, as the deliveries' */
+        if (stale == NULL)
+            continue;
+        stale->by_time.key = node->key;
+        stale->renew_until_ms -= u64_min(stale->renew_until_ms, back_ms);
     }
+}
+
+/* ---- stale deliveries ------------------------------------------------------------------------ */
+
+static struct order_lane *stale_lane(const struct order *order, uint64_t offset)
+{
+    uint32_t i = order_table_index(&order->stale, offset);
+
+    return i < order->stale.count && order->stale.slots[i].key == offset
+               ? order->stale.slots[i].lane
+               : NULL;
+}
+
+bool order_stale_add(struct order *order, uint64_t key, const struct unacked *entry)
+{
+    struct order_lane *lane = order_find(order, key);
+
+    if (order->group->unacked_count + order->stale.count >= CONSUMPTION_UNACKED_MAX ||
+        stale_lane(order, entry->offset) != NULL ||
+        (lane == NULL ? order->lanes.count >= ORDER_LANES_MAX
+                      : lane->out_count > 0 || lane->stale != NULL))
+        return false;
+    if (lane == NULL)
+        lane = lane_create(order, key);
+    lane->stale = (struct unacked *)mem_alloc(order->mem, sizeof(*lane->stale));
+    *lane->stale = (struct unacked){ .attempt = entry->attempt,
+        .offset = entry->offset,
+        .client = entry->client,
+        .renew_until_ms = entry->renew_until_ms,
+        .receive = entry->receive,
+        .lane = lane };
+    table_add(&order->stale, entry->offset, lane);
+    order_stale_move(lane->stale, entry->by_time.key);
+    lane_settle(lane);
+    return true;
+}
+
+struct unacked *order_stale_find(const struct order *order, uint64_t offset, uint32_t attempt)
+{
+    const struct order_lane *lane = order == NULL ? NULL : stale_lane(order, offset);
+
+    return lane != NULL && lane->stale->attempt == attempt ? lane->stale : NULL;
+}
+
+void order_stale_move(struct unacked *stale, uint64_t visible_at_ms)
+{
+    struct order *order = stale->lane->order;
+
+    ASSERT(stale->lane->stale == stale);
+    ASSERT(stale->lane->out_count == 0);
+    if (heap_contains(&stale->by_time))
+        heap_remove(&order->stale_by_time, &stale->by_time);
+    stale->by_time.key = visible_at_ms;
+    heap_insert(&order->stale_by_time, &stale->by_time);
+    lane_set_time(stale->lane, visible_at_ms);
+}
+
+void order_stale_end(struct unacked *stale)
+{
+    struct order_lane *lane = stale->lane;
+
+    ASSERT(lane->stale == stale);
+    ASSERT(lane->aside == NULL);
+    if (heap_contains(&stale->by_time))
+        heap_remove(&lane->order->stale_by_time, &stale->by_time);
+    table_remove(&lane->order->stale, stale->offset, lane);
+    mem_free(lane->order->mem, stale);
+    lane->stale = NULL;
+    lane_end_batch(lane);
+}
+
+uint32_t order_announce(struct order *order, uint64_t now_ms)
+{
+    struct heap_node *first;
+    uint32_t count = 0;
+
+    for (; (first = heap_first(&order->stale_by_time)) != NULL && first->key <= now_ms; count++)
+        heap_remove(&order->stale_by_time, first);
+    return count;
 }
 
 /* ---- the fold -------------------------------------------------------------------------------- */
@@ -429,8 +524,9 @@ static bool batch_fits(const struct order_lane *lane, const struct record_batch 
 {
     const struct consumption *group = lane->order->group;
 
-    if (lane->waiting_count == 0 || lane->out_count > 0 || batch->from < lane->from ||
-        group->unacked_count + batch->count > CONSUMPTION_UNACKED_MAX)
+    if (lane->waiting_count == 0 || lane->out_count > 0 || lane->stale != NULL ||
+        batch->from < lane->from ||
+        group->unacked_count + lane->order->stale.count + batch->count > CONSUMPTION_UNACKED_MAX)
         return false;
     for (uint32_t i = 0; i < batch->count; i++) {
         if (batch->offsets[i] < lane->from || batch->offsets[i] > lane->last ||
@@ -479,7 +575,7 @@ static enum status adopt(struct order *order, uint64_t key, uint64_t offset)
     struct unacked *entry = consumption_find(order->group, offset);
     struct order_lane *lane = order_find(order, key);
 
-    if (entry == NULL || entry->lane != NULL ||
+    if (entry == NULL || entry->lane != NULL || (lane != NULL && lane->stale != NULL) ||
         (lane == NULL ? order->lanes.count >= ORDER_LANES_MAX
                       : lane->waiting_count > 0 && offset >= lane->from))
         return STATUS_CORRUPT;
@@ -563,11 +659,20 @@ static void lane_encode(struct writer *out, const struct order_lane *lane)
         writer_varint(out, lane->out[i]->offset - (i == 0 ? 0 : lane->out[i - 1]->offset));
 }
 
+/* A lane with nothing but a stale delivery is stored with that (custody_state.h). */
 void order_encode(struct writer *out, const struct order *order)
 {
-    writer_varint(out, order->lanes.count);
-    for (uint32_t i = 0; i < order->lanes.count; i++)
-        lane_encode(out, order->lanes.slots[i].lane);
+    uint32_t count = order->lanes.count;
+
+    for (uint32_t i = 0; i < order->stale.count; i++)
+        count -= order->stale.slots[i].lane->waiting_count == 0;
+    writer_varint(out, count);
+    for (uint32_t i = 0; i < order->lanes.count; i++) {
+        const struct order_lane *lane = order->lanes.slots[i].lane;
+
+        if (lane->stale == NULL || lane->waiting_count > 0)
+            lane_encode(out, lane);
+    }
 }
 
 static enum status waiting_decode(struct reader *in, struct order_lane *lane)

@@ -11,6 +11,9 @@
  * until all of it is visible. Changed by the fold only, but for the hints, which are no part of the
  * log: where the owner has seen the next waiting messages. Without them it reads the queue again.
  *
+ * A reset ends all deliveries, but their consumers may still work on them. So a lane keeps the last
+ * invisible delivery of its batch as a stale one, and stays busy until that has ended.
+ *
  * A group's order can change. ADOPT puts the deliveries of a concurrent group into their lanes, so
  * a lane may have more out than a batch. RELEASE takes all deliveries out of their lanes, which are
  * free then. It ends the order when no lane is left.
@@ -46,6 +49,7 @@ struct order_lane {
     uint32_t given_count;     /* so many of `out` were in the last answer */
     uint64_t attempt_id;      /* of its receive; 0: none, or the client has shown that it got it */
     struct heap_node by_time; /* BUSY; key: when all that is out is visible */
+    struct unacked *stale;    /* owned; NULL: none. A lane that has one has nothing out */
 
     /* private */
     struct order *order;
@@ -85,6 +89,8 @@ struct order {
     uint32_t free_count;
     uint32_t out_count; /* of all lanes */
     struct heap busy;
+    struct order_table stale;  /* lanes by the offset of their stale delivery */
+    struct heap stale_by_time; /* the stale deliveries whose end was not announced to polls */
 
     /* private */
     struct mem *mem;
@@ -127,6 +133,25 @@ static inline uint32_t order_laneless_count(const struct consumption *group)
     return group->unacked_count - (group->order == NULL ? 0 : group->order->out_count);
 }
 uint64_t order_memory(const struct order *order);
+
+/* Gives the lane of `key` a copy of that delivery as its stale one. Returns false if the lane is
+ * busy, the offset is taken, or the group has too many lanes or deliveries. */
+bool order_stale_add(struct order *order, uint64_t key, const struct unacked *entry);
+/* Returns NULL if there is no such stale delivery. `order` may be NULL. */
+struct unacked *order_stale_find(const struct order *order, uint64_t offset, uint32_t attempt);
+void order_stale_move(struct unacked *stale, uint64_t visible_at_ms);
+/* Frees it. Its lane may be gone afterwards. */
+void order_stale_end(struct unacked *stale);
+static inline uint32_t order_stale_count(const struct consumption *group)
+{
+    return group->order == NULL ? 0 : group->order->stale.count;
+}
+static inline struct unacked *order_stale_at(const struct consumption *group, uint32_t index)
+{
+    return group->order->stale.slots[index].lane->stale;
+}
+/* Returns how many stale deliveries have run out of time since the last call. */
+uint32_t order_announce(struct order *order, uint64_t now_ms);
 
 /* False: it has as many as it may. */
 bool order_hint_add(struct order_lane *lane, const struct order_hint *hint);

@@ -331,6 +331,22 @@ static enum status fold_invisible(
         else
             consumption_arrived(group, unacked); /* or nobody would have renewed it */
     }
+    if (record->type == RECORD_RENEW && order_stale_count(group) > 0)
+        custody_state_renew(group, change);
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
+static enum status fold_custody(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_consume *change = &record->consume;
+    struct consumption *group;
+
+    TRY(fold_group(state, change->group, change->topic, change->queue, false, &group));
+    if (group == NULL)
+        return STATUS_OK;
+    custody_state_fold(group, change);
     shard_state_schedule(state, group);
     return STATUS_OK;
 }
@@ -349,7 +365,10 @@ static enum status fold_offset(
     if (offset->offset > group->queue->next_offset)
         return STATUS_CORRUPT;
     if (offset->is_reset) {
-        consumption_reset(group, offset->offset);
+        if (record->type == RECORD_RESET_BUSY)
+            custody_state_reset(group, offset->offset, record->time_ms);
+        else
+            consumption_reset(group, offset->offset);
         shard_state_schedule(state, group);
         return STATUS_OK;
     }

@@ -26,6 +26,10 @@ const char *story_word(enum story_kind kind)
         [STORY_DELIVERED] = "delivered",
         [STORY_RENEWED] = "renewed",
         [STORY_NACKED] = "nacked",
+        [STORY_RETURNED] = "returned",
+        [STORY_OVERDUE] = "overdue",
+        [STORY_SUSPECTED] = "suspected",
+        [STORY_ALONE] = "tried-alone",
         [STORY_ACKNOWLEDGED] = "acknowledged",
         [STORY_RETRIED] = "retried",
         [STORY_DEAD] = "dead-lettered",
@@ -66,6 +70,7 @@ static enum story_kind kind_of(const struct record *record)
         [RECORD_RESEND] = STORY_RESENT,
         [RECORD_OWNER] = STORY_MOVED,
         [RECORD_RESET] = STORY_RESET,
+        [RECORD_RESET_BUSY] = STORY_RESET,
         [RECORD_SKIP] = STORY_SKIPPED,
         [RECORD_RECALL] = STORY_RECALLED,
         [RECORD_CHECK] = STORY_CHECKED,
@@ -75,7 +80,15 @@ static enum story_kind kind_of(const struct record *record)
         [RECORD_INVISIBLE] = STORY_NACKED,
         [RECORD_ACK] = STORY_ACKNOWLEDGED,
     };
+    static const enum story_kind custodies[CUSTODY_FINISHED + 1] = {
+        [CUSTODY_RETURNED] = STORY_RETURNED,
+        [CUSTODY_OVERDUE] = STORY_OVERDUE,
+        [CUSTODY_SUSPECT] = STORY_SUSPECTED,
+        [CUSTODY_ALONE] = STORY_ALONE,
+    };
 
+    if (record->type == RECORD_CUSTODY)
+        return custodies[record->consume.custody];
     return (size_t)record->type < ARRAY_COUNT(kinds) ? kinds[record->type] : STORY_SENT;
 }
 
@@ -358,6 +371,22 @@ static bool is_skip_of_other(
     return false;
 }
 
+/* A suspect is postponed again and again, and a delivery from before a reset may still be renewed
+ * or returned. Neither changes the message's state. `count`: the events before this one. */
+static bool is_no_news(const struct story *story, uint32_t count, const struct story_event *event)
+{
+    if (event->kind != STORY_SUSPECTED && event->kind != STORY_RENEWED &&
+        event->kind != STORY_RETURNED)
+        return false;
+    for (uint32_t i = count; i-- > 0;) {
+        enum story_kind kind = story->events[i].kind;
+
+        if (is_same_delivery(&story->events[i], event))
+            return kind == STORY_RESET || kind == STORY_SUSPECTED;
+    }
+    return false;
+}
+
 static void owners_cut(const struct story_event *events, uint32_t *count)
 {
     while (*count > 0 && is_owner(&events[*count - 1]))
@@ -379,7 +408,8 @@ void story_finish(struct story *story)
             owners_cut(events, &count);
         if (is_first ? is_owner(&event) : event_compare(&events[count - 1], &event) == 0)
             continue;
-        if (is_reset_of_ended_copy(story, count, &event) || is_skip_of_other(story, count, &event))
+        if (is_reset_of_ended_copy(story, count, &event) ||
+            is_skip_of_other(story, count, &event) || is_no_news(story, count, &event))
             continue;
         if (is_owner(&event)) {
             memcpy(event.before, events[count - 1].owner.name, sizeof(event.before));

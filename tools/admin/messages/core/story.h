@@ -24,6 +24,10 @@ enum story_kind {
     STORY_DELIVERED, /* until_ms: it is invisible */
     STORY_RENEWED,   /* until_ms; count: so many in a row, of which this is the last */
     STORY_NACKED,    /* until_ms: its invisible time was changed */
+    STORY_RETURNED,  /* until_ms: its consumer has left, or has never got it */
+    STORY_OVERDUE,   /* until_ms: it is renewed no more, although its consumer is alive */
+    STORY_SUSPECTED, /* it waits to be tried alone */
+    STORY_ALONE,     /* the delivery before this event is that trial */
     STORY_ACKNOWLEDGED,
     STORY_RETRIED,  /* a classic consumer sent it back; count: its retry; until_ms: 0 or when due */
     STORY_DEAD,     /* it became a dead letter, at `place` */

@@ -231,6 +231,23 @@ static void print_losses(const struct json_value *object)
     }
 }
 
+static void print_stale(const struct json_value *object)
+{
+    const struct json_value *members = json_get(object, "members");
+    uint64_t count = json_get_u64(object, "staleBatches", 0);
+
+    if (count == 0)
+        return;
+    printf("Message groups that wait for deliveries from before a reset: %" PRIu64 "\n", count);
+    for (size_t i = 0; i < json_count(members); i++) {
+        if (json_get_u64(json_at(members, i), "staleBatches", 0) == 0)
+            continue;
+        printf("  Restart this consumer if it is stuck: ");
+        print_clean(json_get_text(json_at(members, i), "clientId", "?"));
+        printf("\n");
+    }
+}
+
 #define COUNT_COLUMNS                                                                              \
     { "LAG", "lag", NULL }, { "IN FLIGHT", "inflight", NULL }, { "READY", "ready", NULL },         \
         { "LAG AGE", "lagMs", cmd_group_cell_age },                                                \
@@ -280,6 +297,7 @@ static void print_group(
     if (unhandled_count < dead_count)
         printf("Unhandled dead letters: %" PRIu64 "\n", unhandled_count);
     print_losses(object);
+    print_stale(object);
     printf("\n");
     if (json_count(members) > 0)
         tool_print_table(admin, member_columns, members);

@@ -144,7 +144,6 @@ Test(consumption, clients_are_counted_and_a_reset_forgets_all)
 {
     struct mem mem;
     struct consumption group;
-    struct unacked *found[8];
 
     mem_init(&mem, 0);
     consumption_init(&group, &mem, (struct group_id){ 1 });
@@ -155,10 +154,10 @@ Test(consumption, clients_are_counted_and_a_reset_forgets_all)
     }
     group.next = 6;
     cr_expect_eq(group.renewed_count, 3);
-    cr_expect_eq(consumption_renewed(&group, 0, found, 8), 3);
-    cr_expect_eq(found[2]->offset, 4);
-    cr_expect_eq(consumption_renewed(&group, 1, found, 1), 1);
-    cr_expect_eq(found[0]->offset, 2);
+    uint32_t at = 0, count = 0;
+    for (const struct unacked *entry; (entry = consumption_next(&group, &at)) != NULL; count++)
+        cr_expect_eq(entry->client, count % 2 == 0 ? 5 : 0);
+    cr_expect_eq(count, 6);
     consumption_set_client(&group, consumption_find(&group, 2), 0, 900, 9);
     cr_expect_eq(consumption_find(&group, 2)->renew_until_ms, 0);
     cr_expect_eq(consumption_find(&group, 2)->receive, 0);
