@@ -7,7 +7,8 @@
  * is a dead letter in the end. It may also be skipped when no live filter wants it any more.
  *
  * Of a group that became ordered, only the answers asked for since then are judged. Messages that
- * it had received before still have to be done before later ones come. */
+ * it had received before still have to be done before later ones come. A group that is reset is
+ * judged by the simulation itself (sim_fifo_check_held()). */
 #include <stdlib.h>
 
 #include "cluster-tests/checkers/check_private.h"
@@ -269,7 +270,7 @@ void check_fifo_run(struct check *check)
 
             while (end < at + size && got[end]->group == got[first]->group)
                 end++;
-            if (group != NULL)
+            if (group != NULL && !check_is_reset(check, group->group))
                 judge_lane(check, group, &got[first], end - first);
         }
     }

@@ -126,8 +126,9 @@ static void comes_by_a_write(struct check *check, check_ref got)
         check_ref before = others.at[i];
         bool is_hidden = !has_hide(answers) && got->completed_us + check->history->slack_us <
                                                    before->invoked_us + before->hidden_ms * 1000u;
+        bool is_repeated = got->asked != 0 && got->asked == before->asked;
 
-        if (before->completed_us < got->invoked_us &&
+        if (before->completed_us < got->invoked_us && !is_repeated &&
             (before->attempt >= got->attempt || is_hidden) &&
             !may_be_set_back(check, got, NULL, before->invoked_us, got->completed_us))
             breach(check, got, "these attempts came in a row, and no reset lies between",
@@ -287,6 +288,17 @@ static struct fate fate_of(
     return fate;
 }
 
+/* An ordered group's position can be a finished message. A message group knows only that its next
+ * message is not below some offset, until the shard has read that far. */
+static bool has_exact_position(const struct check *check, check_ref read)
+{
+    for (size_t i = 0; i < check->groups.count; i++) {
+        if (check->groups.at[i]->is_ordered && check->groups.at[i]->group == read->group)
+            return false;
+    }
+    return true;
+}
+
 static bool follows_from(const struct check *check, check_ref write, check_ref read)
 {
     uint64_t end = read->kind == HISTORY_LAG ? read->end : read->offset;
@@ -299,7 +311,7 @@ static bool follows_from(const struct check *check, check_ref write, check_ref r
         struct fate fate = fate_of(check, &key, write, read);
 
         if ((key.offset < read->offset && !fate.may_be_done) ||
-            (key.offset == read->offset && fate.is_done))
+            (key.offset == read->offset && fate.is_done && has_exact_position(check, read)))
             return false;
         lag_min += !fate.may_be_done;
         lag_max += !fate.is_done;

@@ -49,6 +49,7 @@ static void one_record(struct check *check)
  */
 
 struct dead_value {
+    uint32_t last_allowed; /* the first attempt from the limit on that has failed; 0: none has */
     uint64_t done_us; /* when its acknowledgement was confirmed */
     check_ref dead; /* the first time it was seen there; NULL: it is not there */
     uint32_t places;
@@ -126,6 +127,19 @@ static uint32_t last_logged(const struct check *check, check_ref group, check_re
     return first == end ? 0 : check->given.at[end - 1]->attempt;
 }
 
+/* A push consumer reports a failure. Any other fails by doing nothing. */
+static bool has_failed(check_ref got, const check_ref *answers, size_t count)
+{
+    bool is_push = got->is_renewed || got->hidden_ms == 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (answers[i]->kind == HISTORY_HIDE && answers[i]->outcome == HISTORY_OK &&
+            answers[i]->attempt == got->attempt)
+            return true;
+    }
+    return !is_push;
+}
+
 static void look(const struct check *check, check_ref group, check_ref send, struct dead_value *out)
 {
     size_t first, end, from, to;
@@ -153,6 +167,10 @@ static void look(const struct check *check, check_ref group, check_ref send, str
         out->last_asked_us = u64_max(out->last_asked_us, found->invoked_us);
         look_given_up(check, found, out);
         check_range(&check->answers, check_compare_delivery, found, &from, &to);
+        if (found->attempt >= group->max &&
+            has_failed(found, &check->answers.at[from], to - from) &&
+            (out->last_allowed == 0 || found->attempt < out->last_allowed))
+            out->last_allowed = found->attempt;
         for (size_t k = from; k < to; k++) {
             check_ref answer = check->answers.at[k];
 
@@ -200,9 +218,9 @@ static void judge_value(struct check *check, check_ref group, check_ref send)
     uint32_t attempts = (uint32_t)u64_max(found.attempt_max, found.logged_max);
     bool may_be_more = (check->given.count == 0 || check->history->is_log_trimmed) &&
                        check_has_uncertain(check, group->group, UINT64_MAX);
-    if (found.attempt_max > group->max)
+    if (found.last_allowed != 0 && found.attempt_max > found.last_allowed)
         check_breach(check, 12, "value %llu came to group %s as attempt %u, %u are allowed",
-            U64(send->value), name, found.attempt_max, group->max);
+            U64(send->value), name, found.attempt_max, found.last_allowed);
     if (found.places > 1)
         check_breach(check, 12, "value %llu is dead in group %s at %u places", U64(send->value),
             name, found.places);

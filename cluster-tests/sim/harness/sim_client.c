@@ -7,6 +7,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_filter.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_isolation.h"
 #include "cluster-tests/sim/scenarios/messages/sim_offsets.h"
+#include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/mirror/sim_mirror.h"
 #include "cluster-tests/sim/scenarios/messages/sim_transaction.h"
 #include "net/hmac.h"
@@ -370,6 +371,8 @@ void sim_client_add(
     process->number = number;
     process->topic = topic;
     process->group = group;
+    if (sim_poison_is_worker(process))
+        process->machine += SIM_MACHINES;
     prng_init(&process->prng, clients->world->options.seed ^ (0xc11e47u + number * 7919ull));
     arena_init(&process->arena, process->machine->env->mem, ARENA_BYTES);
 }
@@ -381,8 +384,8 @@ static void add_machine(struct sim_clients *clients, uint32_t number, const char
     char hex[2 * HMAC_SHA1 + 1];
 
     machine->clients = clients;
-    machine->number = number;
-    machine->env = clients->world->machine_env[number];
+    machine->number = number % SIM_MACHINES;
+    machine->env = clients->world->machine_env[machine->number];
     struct hmac_key *key =
         hmac_key_create(machine->env->mem, HMAC_SHA1, BYTES_LITERAL(SIM_SECRET_KEY));
     hmac_sign(key, BYTES_LITERAL(SIM_DATE), mac);
@@ -405,10 +408,12 @@ struct sim_clients *sim_client_create(struct sim_world *world, const char *acces
 
     clients->world = world;
     clients->values = (uint8_t *)mem_alloc(mem, SIM_VALUES_MAX);
+    if (options->poison != 0)
+        clients->killed_attempts = (uint8_t *)mem_alloc(mem, SIM_VALUES_MAX);
     clients->next_value = 1;
     clients->think_ms = options->think_ms;
     history_init(&clients->history, mem);
-    for (uint32_t i = 0; i < SIM_MACHINES; i++)
+    for (uint32_t i = 0; i < ARRAY_COUNT(clients->machines); i++)
         add_machine(clients, i, access_key);
     for (uint32_t i = 0; i < options->producers; i++)
         sim_client_add(clients, SIM_PRODUCER, i % (uint32_t)options->topics, 0);
@@ -481,7 +486,7 @@ static bool is_quiet(const struct sim_clients *clients)
         if (clients->processes[i].is_busy)
             return false;
     }
-    for (uint32_t i = 0; i < SIM_MACHINES * SIM_COMPUTES_MAX; i++) {
+    for (uint32_t i = 0; i < ARRAY_COUNT(clients->machines) * SIM_COMPUTES_MAX; i++) {
         if (clients->machines[i / SIM_COMPUTES_MAX].links[i % SIM_COMPUTES_MAX].grpc != NULL)
             return false;
     }
@@ -494,7 +499,7 @@ void sim_client_stop(struct sim_clients *clients)
         clients->processes[i].is_on = false;
         env_timer_stop(clients->processes[i].machine->env, &clients->processes[i].timer);
     }
-    for (uint32_t i = 0; i < SIM_MACHINES * SIM_COMPUTES_MAX; i++) {
+    for (uint32_t i = 0; i < ARRAY_COUNT(clients->machines) * SIM_COMPUTES_MAX; i++) {
         struct sim_link *link =
             &clients->machines[i / SIM_COMPUTES_MAX].links[i % SIM_COMPUTES_MAX];
 
@@ -513,6 +518,7 @@ void sim_client_destroy(struct sim_clients *clients)
         arena_deinit(&clients->processes[i].arena);
     history_deinit(&clients->history);
     mem_free(mem, clients->values);
+    mem_free(mem, clients->killed_attempts);
     mem_free(mem, clients->offsets);
     mem_free(mem, clients);
 }

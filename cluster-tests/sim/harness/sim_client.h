@@ -116,8 +116,9 @@ struct sim_process {
     struct sim_delay_process delay;
     /* a receive and what follows it */
     uint64_t hidden_ms;
-    bool is_push; /* what it holds now was pushed */
-    bool is_lost; /* the proxy confirms the answer of this receive, and then loses it */
+    bool is_push;    /* what it holds now was pushed */
+    bool is_lost;    /* the proxy confirms the answer of this receive, and then loses it */
+    bool is_working; /* on the next message that it holds (sim_poison.h) */
     uint32_t held_count, next_held, held_from, held_tries;
     struct sim_held held[SIM_BATCH_MAX];
     struct history_event pending; /* of the ack or hide in flight */
@@ -134,7 +135,7 @@ struct sim_process {
     uint32_t answered; /* entries of an ack: bit i is OK */
 };
 
-/* What the consumers of a group do (sim_balance.h). */
+/* How the consumers of a group behave during an episode of sim_balance.h. */
 enum sim_conduct {
     SIM_CONDUCT_USUAL,
     SIM_CONDUCT_AWAY,    /* they do not poll */
@@ -149,12 +150,14 @@ struct sim_clients {
     struct sim_offsets *offsets;           /* sim_offsets.h; NULL: none */
     struct sim_watched watched;
     struct sim_delay_clients delay;
-    struct sim_machine machines[SIM_MACHINES];
+    /* The second half are further programs on the same machines, for sim_poison.h. */
+    struct sim_machine machines[2 * SIM_MACHINES];
     struct sim_process processes[SIM_PROCESSES_MAX];
     uint32_t process_count;
     uint64_t next_value;
     uint64_t filtered_from; /* sim_filter.h: the first value for which all filters were live */
     uint64_t ordered_us;    /* sim_fifo.h: when the groups last became ordered */
+    char overtaken[160];    /* sim_fifo_check_held() */
     bool only_drain;        /* no new sends; everything is acknowledged */
     bool is_noise;          /* bodies do not compress */
     enum sim_conduct conduct[SIM_GROUPS_MAX + 1];
@@ -163,6 +166,8 @@ struct sim_clients {
     uint64_t sends_ok, acks_ok, got, last_news_ns;
     /* by value: answered ok, or seen by somebody (bit 0), done in group g (bit 1 + g) */
     uint8_t *values;
+    uint8_t
+        *killed_attempts; /* by value: the last attempt that a death of its consumer has ended */
     uint64_t pending[SIM_GROUPS_MAX + 1]; /* such values that are not done there */
     uint64_t calls, calls_failed, polls_empty;
     uint64_t sends_throttled, receives_throttled; /* with --quota; such a send has not failed */

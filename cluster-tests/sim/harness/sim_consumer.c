@@ -8,6 +8,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_delay.h"
 #include "cluster-tests/sim/scenarios/messages/sim_fifo.h"
 #include "cluster-tests/sim/scenarios/messages/sim_filter.h"
+#include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/messages/sim_sparse.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_sleep.h"
 #include "net/grpc/grpc.h"
@@ -33,7 +34,10 @@ static bool is_draining(const struct sim_process *process)
 
 static bool is_push(const struct sim_process *process)
 {
-    return process->clients->world->options.push != 0 && !is_draining(process);
+    const struct sim_options *options = &process->clients->world->options;
+
+    return options->push != 0 &&
+           (!is_draining(process) || (options->poison != 0 && process->group == 0));
 }
 
 static uint32_t name_topic(struct sim_process *process)
@@ -107,6 +111,7 @@ static void keep(struct sim_process *process, const V2(Message) * message)
         event_from_receipt(event, system->receipt_handle);
     sim_delay_got(clients, system, event);
     sim_fifo_got(process, system, event);
+    sim_fifo_check_held(process, event);
     sim_filter_got(process, system, event);
     clients->got++;
     sim_client_exists(clients, event->value);
@@ -287,7 +292,8 @@ static void answer_on_end(struct grpc_client_call *call, int code, struct bytes 
         sim_client_done(process, event->value);
     }
     process->is_busy = false;
-    if (process->is_push && event->code != CODE_INVALID_RECEIPT && outcome != HISTORY_OK) {
+    if (process->is_push && event->code != CODE_INVALID_RECEIPT && outcome != HISTORY_OK &&
+        process->held_count > 0) {
         process->next_held--; /* again */
         sim_client_next(process, 200);
         return;
@@ -344,6 +350,8 @@ static void consumer_answer(struct sim_process *process)
     if (process->clients->conduct[process->group] != SIM_CONDUCT_USUAL)
         process->held_count = 0;
     while (process->next_held < process->held_count && process->is_on) {
+        if (sim_poison_works(process))
+            return;
         struct sim_held *held = &process->held[process->next_held++];
         uint64_t lot = prng_below(&process->prng, 100);
 

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/messages/sim_balance.h"
+#include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/messages/sim_admin.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_access.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_audit.h"
@@ -673,6 +674,8 @@ static void story(struct run *run)
     else
         sim_operator_dump(&run->op, &run->clients->history, bill);
     check_text(run, sim_sparse_judge(run->sparse));
+    check_text(run, sim_fifo_judge(run->clients));
+    check_text(run, sim_poison_judge(run->clients));
     check_text(run, sim_settings_judge(&run->settings, run->clients));
     const char *misbilled = run->result->exit != SIM_PASSED ? NULL
                             : run->restore != NULL          ? sim_restore_bill(run->restore)

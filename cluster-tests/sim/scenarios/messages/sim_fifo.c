@@ -6,10 +6,11 @@
 #include "cluster-tests/sim/scenarios/messages/sim_filter.h"
 #include "net/grpc/grpc.h"
 
-#define KEYS_MAX    12u
-#define KEY_BYTES   8
-#define ANSWER_MS   4000u
-#define MORE_QUEUES 3u
+#define KEYS_MAX      12u
+#define KEY_BYTES     8
+#define ANSWER_MS     4000u
+#define MORE_QUEUES   3u
+#define HELD_SLACK_US 50000u /* as in C6 */
 
 #define MS             UINT64_C(1000000)
 #define REORDER_MS_MAX 3000u /* between two changes of a group's order */
@@ -75,6 +76,38 @@ void sim_fifo_got(const struct sim_process *process, const V2(SystemProperties) 
     if (system->has_message_group_case != 0 &&
         text_parse_u64(bytes_from_text(system->message_group), &event->key) != STATUS_OK)
         event->hash = 0; /* not what was sent */
+}
+
+/* A consumer that has asked again is left out, because it may hold duplicates. */
+void sim_fifo_check_held(const struct sim_process *process, const struct history_event *got)
+{
+    struct sim_clients *clients = process->clients;
+
+    if (clients->world->options.fifo != 1 || clients->world->options.offsets == 0 ||
+        !is_ordered(process))
+        return;
+    for (uint32_t i = 0; i < clients->process_count; i++) {
+        const struct sim_process *other = &clients->processes[i];
+
+        if (other == process || other->kind != SIM_CONSUMER ||
+            other->next_held >= other->held_count)
+            continue;
+        const struct history_event *held = &other->held[other->held_count - 1].event;
+        if (held->invoked_us == other->held[0].event.invoked_us && held->group == got->group &&
+            held->topic == got->topic && held->key == got->key && held->queue == got->queue &&
+            held->shard == got->shard &&
+            got->completed_us + HELD_SLACK_US < held->invoked_us + held->hidden_ms * 1000)
+            (void)text_format(clients->overtaken, sizeof(clients->overtaken),
+                "C7: offset %llu of message group %llu came while another consumer held offset "
+                "%llu",
+                (unsigned long long)got->offset, (unsigned long long)got->key,
+                (unsigned long long)held->offset);
+    }
+}
+
+const char *sim_fifo_judge(const struct sim_clients *clients)
+{
+    return clients->overtaken[0] != 0 ? clients->overtaken : NULL;
 }
 
 bool sim_fifo_repeats(struct sim_process *process)

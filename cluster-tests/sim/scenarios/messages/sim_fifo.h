@@ -21,6 +21,10 @@ bool sim_fifo_request(
     struct sim_process *process, V2(ReceiveMessageRequest) * request, char id[SIM_FIFO_ID_BYTES]);
 void sim_fifo_got(const struct sim_process *process, const V2(SystemProperties) * system,
     struct history_event *event);
+/* With --offsets, notes if another consumer still holds a message of that message group. The
+ * history cannot show this across a reset. sim_fifo_judge() returns what was noted, or NULL. */
+void sim_fifo_check_held(const struct sim_process *process, const struct history_event *got);
+const char *sim_fifo_judge(const struct sim_clients *clients);
 /* Messages came. True: it asks again before it works on them. */
 bool sim_fifo_repeats(struct sim_process *process);
 bool sim_fifo_gives_up(struct sim_process *process);
