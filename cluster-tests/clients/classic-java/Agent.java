@@ -180,6 +180,10 @@ public class Agent {
     // Reports the message, and returns whether the listener succeeds.
     static boolean consume(Command command, MessageExt message, String source) {
         Optional.ofNullable(HOLDS.get(command.name)).ifPresent(CompletableFuture::join);
+        String body = new String(message.getBody(), StandardCharsets.UTF_8);
+        if (body.endsWith("-slow") || body.endsWith("-kills"))
+            java.util.concurrent.locks.LockSupport.parkNanos(body.endsWith("-slow") ? 600_000_000 : 300_000_000);
+        if (body.endsWith("-kills")) Runtime.getRuntime().halt(137);
         String failures = message.getProperty("failures");
         boolean succeeds = failures == null || message.getReconsumeTimes() >= Integer.parseInt(failures);
         print("event", succeeds ? "consumed" : "failed", "name", command.name, "source", source, "message", describe(message));
@@ -226,9 +230,10 @@ public class Agent {
             configure(consumer, command);
             if (command.sql)
                 consumer.subscribe(command.topic, MessageSelector.bySql(command.expression));
-            else
+            else if (command.kind.equals("lite"))
                 consumer.subscribe(command.topic, command.expression);
             consumer.start();
+            if (command.kind.equals("assign")) consumer.assign(consumer.fetchMessageQueues(command.topic));
             CountDownLatch stop = new CountDownLatch(1);
             CompletableFuture<Void> polling = CompletableFuture.runAsync(() -> {
                 while (stop.getCount() > 0) consumer.poll(200).forEach(message -> consume(command, message, message.getTopic()));
@@ -252,7 +257,7 @@ public class Agent {
             case "producer": case "transactional": startProducer(command); break;
             case "push": case "orderly": startPushConsumer(command); break;
             case "pull": startPullConsumer(command); break;
-            case "lite": LitePull.start(command); break;
+            case "lite": case "assign": LitePull.start(command); break;
             default: throw new IllegalArgumentException(command.kind);
         }
     }

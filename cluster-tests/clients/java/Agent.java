@@ -8,9 +8,11 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
@@ -37,6 +39,7 @@ public final class Agent
     static final Map<String, Transaction> transactions = new ConcurrentHashMap<>();
     static final Map<String, String> decisions = new ConcurrentHashMap<>();
     static final Map<String, Integer> calls = new ConcurrentHashMap<>();
+    static final CompletableFuture<Void> release = new CompletableFuture<>();
 
     static synchronized void say(String line)
     {
@@ -75,6 +78,14 @@ public final class Agent
 
     static ConsumeResult listen(String group, MessageView view)
     {
+        if (body(view).endsWith("-held")) {
+            say("holds " + group + " " + word(view));
+            release.join();
+        }
+        if (body(view).endsWith("-slow") || body(view).endsWith("-kills"))
+            LockSupport.parkNanos(body(view).endsWith("-slow") ? 600_000_000 : 300_000_000);
+        if (body(view).endsWith("-kills"))
+            Runtime.getRuntime().halt(137);
         boolean fails =
             calls.merge(group + body(view), 1, Integer::sum) <= body(view).charAt(0) - '0';
         say("pushed " + group + " " + word(view) + (fails ? " failure" : " success"));
@@ -103,6 +114,7 @@ public final class Agent
             case "rollback" -> transactions.get(a[0]).rollback();
             case "push" -> PROVIDER.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup(a[0])
                 .setSubscriptionExpressions(Map.of(a[1], FilterExpression.SUB_ALL)).setMessageListener(view -> listen(a[0], view)).build();
+            case "release" -> release.complete(null);
             case "simple" -> consumers.put(a[0], PROVIDER.newSimpleConsumerBuilder().setClientConfiguration(config).setConsumerGroup(a[0])
                 .setSubscriptionExpressions(Map.of(a[1], FilterExpression.SUB_ALL)).setAwaitDuration(Duration.ofSeconds(5)).build());
             case "receive" -> {

@@ -46,11 +46,19 @@ def test_stuck(case, change, behind):
     case.wait_for_commits()
 
 
-@pytest.mark.clients("5.5.1")
-def test_broadcasting_consumer_is_named(case):
+@pytest.mark.clients("5.5.1 go", slow="4.9.8")
+def test_broadcasting_consumer(case):
+    """Java follows the reset. Go cannot, so the command names it."""
     case.create_topic()
     consumer = case.consumer(settings={"MessageModel": "BROADCASTING", "ConsumeFromWhere": "CONSUME_FROM_FIRST_OFFSET"})
-    expect(case.producer().send(drafts(case, 3)), consumer)
+    sent = case.producer().send(drafts(case, 3))
+    expect(sent, consumer)
     member, = case.cluster.query("group", "show", case.name)["members"]
-    done = case.cluster.attempt("group", "reset", case.name, "--topic", case.name, "--to", "earliest", "--yes")
-    assert f"has broadcasting consumers: {member['clientId']}." in done.stderr
+    reset = ("group", "reset", case.name, "--topic", case.name, "--to", "earliest", "--yes")
+    assert f"has broadcasting consumers: {member['clientId']}." in case.cluster.attempt(*reset, "--dry-run").stderr
+    advice = case.cluster.attempt(*reset).stderr
+    if case.agent.is_java:
+        assert f"were told, and follow within 30 s: {member['clientId']}" in advice and "warning" not in advice
+        expect(sent + sent, consumer)
+    else:
+        assert f"has broadcasting consumers: {member['clientId']}." in advice and "needs a restart" in advice

@@ -11,8 +11,9 @@
     N receive GROUP TOPIC COUNT MS          answers MESSAGE...
     N ack GROUP RECEIPT, N hide GROUP RECEIPT MS
 
-For `push`, Python and Node.js take several topics, and Node.js also TOPIC=TAGS. Python's listener keeps a message whose body ends in
-`-held` until `N release`.
+For `push`, Python and Node.js take several topics, and Node.js also TOPIC=TAGS. The listeners of Python and Java keep a message whose
+body ends in `-held` until `N release`, and Java then says `holds GROUP MESSAGE`. Java's listener needs 0.6 s for a body that ends in
+`-slow`, and its process dies 0.3 s into one that ends in `-kills`.
 
 It writes `N ok WORD...` or `N error TEXT` to the file OUT, and unasked, before the client hears the result,
 

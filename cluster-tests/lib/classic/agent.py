@@ -3,7 +3,8 @@
 A command is one line of JSON with an `id`, a `verb` and the `name` of a producer or consumer. Commands run concurrently.
 The reply has the same `id`, and a `result` or an `error`.
 
-    start     kind: producer, transactional, push, orderly, lite or pull. `settings` are the names of the Java client's setters.
+    start     kind: producer, transactional, push, orderly, lite, assign (a lite pull consumer that takes all queues) or pull.
+              `settings` are the names of the Java client's setters.
     stop
     hold, release      Between the two, each call of a push consumer's listener blocks before it handles its message.
     send      kind: sync, async, oneway, batch, transaction or request. The result has one entry for each message, or for the batch.
@@ -14,6 +15,8 @@ that the message was pulled from, which may be the retry topic. A message's prop
 
     failures, retryLevel    how often the listener fails, and the delay level that it asks for
     local, check            what the local transaction and the checker decide: commit, rollback or unknown
+
+The Java listener also treats bodies that end in `-slow` or `-kills` as application/agent.py describes.
 """
 import base64
 import itertools
