@@ -11,6 +11,7 @@ import tarfile
 import classic_data
 import clients_data
 import cluster
+import custody_data
 import growth_data
 import hints_data
 import loss_data
@@ -211,6 +212,7 @@ def check_all(checks):
     hints_data.check(checks, difference)
     growth_data.check(checks, difference)
     loss_data.check(checks, difference)
+    custody_data.check(checks, difference)
     checks.sends("new")
 
 
