@@ -130,6 +130,15 @@ static void write_checkpoint(const struct consume_op *poll, const struct view_in
         (unsigned long long)message->offset, lead);
 }
 
+/* Java acknowledges a message that is past its own limit of attempts, which users set to that of
+ * the group. A trial is past that limit. */
+static uint32_t attempt_told_max(const struct view_group *group)
+{
+    bool has_limit = group != NULL && group->max_attempts > 0;
+
+    return (uint32_t)u64_min(has_limit ? group->max_attempts : UINT32_MAX, ATTEMPT_TOLD_MAX);
+}
+
 static void answer_messages(struct remoting_op *op, const struct receive *receive)
 {
     const struct consume_op *poll = &receive->poll;
@@ -147,13 +156,14 @@ static void answer_messages(struct remoting_op *op, const struct receive *receiv
     }
     struct remoting_delivery delivery = remoting_deliver_from(op->origin, topic);
     uint64_t lead_ms = clock_lead_ms(op);
+    uint32_t told_max = attempt_told_max(cluster_view_group_by_id(view, poll->group));
     for (uint32_t i = 0; i < poll->message_count; i++) {
         struct record_message told = poll->messages[i];
 
         write_checkpoint(poll, instance, shard->row.number, &told, lead_ms, checkpoint);
         delivery.more_properties = bytes_from_text(checkpoint);
-        told.attempt = (uint32_t)u64_min(
-            (uint64_t)told.classic.reconsume_count + told.attempt, ATTEMPT_TOLD_MAX);
+        told.attempt =
+            (uint32_t)u64_min((uint64_t)told.classic.reconsume_count + told.attempt, told_max);
         told.classic.reconsume_count = 0;
         remoting_deliver_add(op->remoting, &body, &delivery, &told, 1);
     }
