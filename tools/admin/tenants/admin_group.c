@@ -81,19 +81,27 @@ static bool is_push(const struct json_value *member)
     return strcmp(json_get_text(member, "type", ""), "push") == 0;
 }
 
-static void advise_restart(struct admin *admin, const struct meta_group *group)
+/* Rust copies the limit of attempts when it starts, and applies it to ordered messages itself. */
+static bool is_rust_push(const struct json_value *member)
+{
+    return is_push(member) && strcmp(json_get_text(member, "language", ""), "RUST") == 0;
+}
+
+static void advise_restart(struct admin *admin, const struct meta_group *group, bool is_reordered)
 {
     struct json_value *object = json_make_object();
     char names[ADMIN_GROUP_NAMES_BYTES];
     struct admin_group_query query;
 
-    admin_advise(admin, "note: restart the group's push consumers; they choose between ordered and "
-                        "concurrent work when they start");
+    if (is_reordered)
+        admin_advise(admin, "note: restart the group's push consumers; they choose between ordered "
+                            "and concurrent work when they start");
     admin_group_query_init(&query, admin->service, group);
     if (admin_group_members_grpc(&query, object) != ADMIN_DONE)
         admin_warn(admin);
-    if (admin_group_members_name(object, is_push, names))
-        admin_advise(admin, "note: these consumers need that restart: %s", names);
+    if (admin_group_members_name(object, is_reordered ? is_push : is_rust_push, names))
+        admin_advise(admin, "note: these consumers need %s: %s",
+            is_reordered ? "that restart" : "a restart to follow the new limit of attempts", names);
     arena_deinit(&query.arena);
     json_release(object);
 }
@@ -107,6 +115,7 @@ static int update(struct admin *admin, const struct admin_args *args, struct jso
 
     ADMIN_TRY(admin_kind_find(admin, args, &command.row));
     bool was_ordered = command.row.group.fifo;
+    uint32_t attempts_before = command.row.group.max_attempts;
     ADMIN_TRY(row_settings_read_flags(admin, row_settings_group, args, &command));
     bool is_reordered = command.row.group.fifo != was_ordered;
     if (is_reordered && cluster != NULL && cluster->cluster.format < FORMAT_MESSAGING)
@@ -119,8 +128,8 @@ static int update(struct admin *admin, const struct admin_args *args, struct jso
     ADMIN_TRY(admin_kind_change(admin->service, &groups, &command, args->words[0], done, out));
     if (is_reordered || admin_args_has(args, "retry"))
         advise_on_retry(admin, &command.row.group);
-    if (is_reordered)
-        advise_restart(admin, &command.row.group);
+    if (is_reordered || (was_ordered && command.row.group.max_attempts != attempts_before))
+        advise_restart(admin, &command.row.group, is_reordered);
     return ADMIN_DONE;
 }
 
