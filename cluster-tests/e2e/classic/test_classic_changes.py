@@ -57,6 +57,7 @@ def test_broadcasting_consumer(case):
     reset = ("group", "reset", case.name, "--topic", case.name, "--to", "earliest", "--yes")
     assert f"has broadcasting consumers: {member['clientId']}." in case.cluster.attempt(*reset, "--dry-run").stderr
     advice = case.cluster.attempt(*reset).stderr
+    assert case.cluster.query("group", "show", case.name)["topics"] == [], "nobody would advance these offsets"
     if case.agent.is_java:
         assert f"were told, and follow within 30 s: {member['clientId']}" in advice and "warning" not in advice
         expect(sent + sent, consumer)

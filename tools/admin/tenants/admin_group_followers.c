@@ -92,15 +92,38 @@ static void advise_ordered(struct admin_group_query *query, struct json_value *o
 
 /* ---- broadcasting consumers ------------------------------------------------------------------ */
 
+static bool broadcasts(const struct json_value *member)
+{
+    return json_get_bool(member, "broadcasting", false);
+}
+
 static bool subscribes(const struct json_value *member, const char *topic)
 {
     const struct json_value *list = json_get(member, "subscriptions");
 
     for (size_t i = 0; i < json_count(list); i++) {
         if (strcmp(json_get_text(json_at(list, i), "topic", ""), topic) == 0)
-            return json_get_bool(member, "broadcasting", false);
+            return broadcasts(member);
     }
     return false;
+}
+
+/* Nobody would ever advance the offsets that the reset has created, so retention would count each
+ * message as lost. */
+static void drop_unused_offsets(struct admin_group_query *query, const char *group,
+    const struct json_value *members, const struct group_move *moves, uint32_t count)
+{
+    bool is_unused = query->only.id.value != 0 && query->format >= FORMAT_LOSSES;
+    bool has_member = false;
+
+    for (size_t i = 0; i < json_count(members); i++) {
+        is_unused &= broadcasts(json_at(members, i));
+        has_member |= subscribes(json_at(members, i), query->only.name);
+    }
+    for (uint32_t i = 0; i < count; i++)
+        is_unused &= moves[i].had_position == 0;
+    if (is_unused && has_member && admin_group_offsets_delete(query, group) != ADMIN_DONE)
+        admin_warn(query->meta->admin);
 }
 
 /* Appends the number of each member that a node has told to `request`. */
@@ -179,6 +202,11 @@ static bool is_untold(const struct json_value *member)
     return json_get_bool(member, "untold", false);
 }
 
+static bool is_left_out(const struct json_value *member)
+{
+    return broadcasts(member) && !is_told(member) && !is_untold(member);
+}
+
 static void advise_broadcasting(struct admin_group_query *query, struct json_value *object,
     const struct group_move *moves, uint32_t count)
 {
@@ -193,6 +221,11 @@ static void advise_broadcasting(struct admin_group_query *query, struct json_val
     if (admin_group_members_name(object, is_told, names))
         admin_advise(admin,
             "note: these broadcasting consumers were told, and follow within 30 s: %s", names);
+    if (query->only.id.value == 0 && admin_group_members_name(object, is_left_out, names))
+        admin_advise(admin,
+            "warning: %s has broadcasting consumers of other topics: %s. To move them, name their "
+            "topic with --topic.",
+            query->what, names);
     if (!admin_group_members_name(object, is_untold, names))
         return;
     admin_advise(admin,
@@ -210,8 +243,8 @@ static bool sets_offsets(const struct json_value *member)
     return has_type(member, "pull") && strcmp(json_get_text(member, "protocol", ""), "grpc") == 0;
 }
 
-void admin_group_followers_tell(
-    struct admin_group_query *query, const struct group_move *moves, uint32_t count)
+void admin_group_followers_tell(struct admin_group_query *query, const char *group,
+    const struct group_move *moves, uint32_t count)
 {
     struct admin *admin = query->meta->admin;
     struct json_value *object = json_make_object();
@@ -222,8 +255,10 @@ void admin_group_followers_tell(
     if (admin_group_members_classic(query, object) != ADMIN_DONE)
         admin_warn(admin);
     advise_broadcasting(query, object, moves, count);
-    if (!admin->is_dry_run)
+    if (!admin->is_dry_run) {
+        drop_unused_offsets(query, group, json_get(object, "members"), moves, count);
         advise_ordered(query, object);
+    }
     if (admin_group_members_name(object, sets_offsets, names))
         admin_advise(admin,
             "warning: these gRPC pull consumers set their own offsets, which overwrites a reset: "

@@ -78,8 +78,10 @@ int admin_group_losses_put(struct admin_group_query *query, struct json_value *o
 int admin_group_stale_put(struct admin_group_query *query, struct json_value *object);
 /* Passes a reset on to the consumers that keep their own offsets, and names all consumers that will
  * not follow it at once. `moves` are sorted by topic. A failure is only a warning. */
-void admin_group_followers_tell(
-    struct admin_group_query *query, const struct group_move *moves, uint32_t count);
+void admin_group_followers_tell(struct admin_group_query *query, const char *group,
+    const struct group_move *moves, uint32_t count);
+/* Deletes the group's offsets and losses in the topic that the query is narrowed to. */
+MUST_USE int admin_group_offsets_delete(struct admin_group_query *query, const char *group);
 
 /* admin_group_unsubscribe.c: removes the query's only topic from the group, for `group delete
  * --topic`. It adds the outcome to the group's settings in `object`. */

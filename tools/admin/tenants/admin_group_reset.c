@@ -153,7 +153,7 @@ static int order(struct admin_group_query *query, const char *name, const struct
     if (count > 0)
         *result = reset_json(query, name, reset, moves, count, code == ADMIN_DONE);
     if (code == ADMIN_DONE)
-        admin_group_followers_tell(query, moves, count);
+        admin_group_followers_tell(query, name, moves, count);
     mem_free(admin->mem, out.base);
     return code;
 }

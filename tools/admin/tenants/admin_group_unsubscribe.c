@@ -56,7 +56,7 @@ static int look(struct admin_group_query *query, bool *is_subscribed, uint64_t *
     return code;
 }
 
-static int order(struct admin_group_query *query, const char *group)
+int admin_group_offsets_delete(struct admin_group_query *query, const char *group)
 {
     const uint64_t wanted[] = { query->group.value, query->only.id.value };
     char detail[sizeof("topic=") + NAME_BYTES_MAX];
@@ -94,7 +94,7 @@ int admin_group_unsubscribe(struct admin_group_query *query, struct json_value *
     ADMIN_TRY(code);
     ADMIN_TRY(look(query, &is_subscribed, &lag_count));
     if (is_subscribed && !admin->is_dry_run)
-        ADMIN_TRY(order(query, json_get_text(object, "group", "")));
+        ADMIN_TRY(admin_group_offsets_delete(query, json_get_text(object, "group", "")));
     json_put_text(object, "outcome", is_subscribed ? "unsubscribed" : "unchanged");
     json_put_text(object, "topic", query->only.name);
     json_put_u64(object, "lag", lag_count);
