@@ -208,10 +208,8 @@ static enum status decide(struct shard *shard, struct shard_op *op)
 {
     struct shard_core *core = &shard->core;
 
-    if (op->given < core->state.reset_mark && core_group_is_ended(core, op)) {
-        core_stale_on_receipt(core, op);
-        return STATUS_EXPIRED;
-    }
+    if (op->given < core->state.reset_mark && core_group_is_ended(core, op))
+        return core_stale_on_receipt(core, op);
     switch ((enum shard_op_kind)op->wait.kind) {
     case SHARD_OP_SEND:
         if (((struct shard_send *)op)->messages[0].message_type == META_TOPIC_TRANSACTION)

@@ -311,7 +311,6 @@ struct record_entry {
     uint32_t attempt;
 };
 
-/* DELIVERY, ACK (no next, no visible_at), INVISIBLE and RENEW (no next). */
 /* What the server knows about the consumer of a delivery. The numbers are stored. */
 enum custody {
     CUSTODY_PLAIN,    /* no CUSTODY record has named the newest delivery */
@@ -319,9 +318,11 @@ enum custody {
     CUSTODY_OVERDUE,  /* its consumer is alive, but has used up the time for renewals */
     CUSTODY_SUSPECT,  /* it waits to be tried alone (core_trial.h) */
     CUSTODY_ALONE,    /* its consumer has no other message */
+    CUSTODY_FAILED,   /* only in a lane: a push consumer has given it back for a retry */
     CUSTODY_FINISHED, /* only in a record: a stale delivery has ended (order.h) */
 };
 
+/* DELIVERY, ACK (no next, no visible_at), and CUSTODY, INVISIBLE and RENEW (no next). */
 struct record_consume {
     struct group_id group;
     struct topic_id topic;

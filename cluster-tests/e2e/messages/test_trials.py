@@ -31,4 +31,4 @@ def test_only_the_killers_are_buried(kind, cluster, new_agent, new_application):
     assert listener.shown()["deadLetters"] == len(killers)
     letter, *_ = cluster.query("message", "dlq", "list", NAME)["messages"]
     story = [event["event"] for event in cluster.query("message", "story", letter["messageId"])["events"]]
-    assert [word for word in story if word in ("suspected", "tried-alone", "dead-lettered")][-3:] == ["suspected", "tried-alone", "dead-lettered"]
+    assert [word for word in story if word in ("tried-alone", "dead-lettered")][-2:] == ["tried-alone", "dead-lettered"]

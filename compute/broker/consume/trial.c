@@ -13,7 +13,8 @@
 #define PAUSE_MS_MAX 500u
 #define IDLE_MS      10000u /* a run ends if its client has had nothing to do for this long */
 /* After this many invisible times, trials begin beside what the client still holds. A message that
- * has run for so long is unlikely to kill it, and one that hangs must not stop it for hours. */
+ * has run for so long is unlikely to kill it, and one that hangs must not stop it for hours. For
+ * the same reason, a trial that takes so long counts as an ordinary delivery from then on. */
 #define DRAIN_PERIODS 10u
 
 static_assert(ROUND_MS + PAUSE_MS_MAX < TRIAL_LEASE_MS, "a reservation lasts until the next round");
@@ -146,7 +147,10 @@ static void on_round(struct ask_all *ask)
         run->busy_ns = now_ns;
     bool is_done = survey.is_complete && survey.sum.suspects + survey.sum.alone == 0 &&
                    run->request.permitted == TRIAL_NO_SHARD;
-    run->request.is_disturbed = !survey.is_complete || is_draining;
+    bool is_hanging = survey.sum.alone > 0 && now_ns >= run->changed_ns + run->drain_ns;
+    if (is_hanging) /* it has been waited for already */
+        run->empty_ns = run->changed_ns;
+    run->request.is_disturbed = !survey.is_complete || is_draining || is_hanging;
     run->request.is_release =
         is_done || survey.is_refused || now_ns >= run->busy_ns + IDLE_MS * NS_PER_MS;
     uint64_t pause_ms =

@@ -18,7 +18,7 @@ static struct record_receipt receipt_of(const struct shard_op *op)
     return (struct record_receipt)RECEIPT_OF((const struct shard_dead *)op);
 }
 
-void core_stale_on_receipt(struct shard_core *core, const struct shard_op *op)
+enum status core_stale_on_receipt(struct shard_core *core, const struct shard_op *op)
 {
     const struct record_receipt receipt = receipt_of(op);
     const struct consumption *group =
@@ -26,16 +26,19 @@ void core_stale_on_receipt(struct shard_core *core, const struct shard_op *op)
     const struct unacked *stale =
         group == NULL ? NULL : order_stale_find(group->order, receipt.offset, receipt.attempt);
 
-    if (stale == NULL || shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
-        return;
-    if (op->wait.kind != SHARD_OP_INVISIBLE) {
+    if (stale == NULL)
+        return STATUS_EXPIRED;
+    if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
+        return STATUS_OVERLOAD;
+    if (op->wait.kind != SHARD_OP_INVISIBLE || stale->client != 0) {
         core_custody_write(core, group, stale, CUSTODY_FINISHED, 0);
         core_interest_on_ack(core, receipt.topic, receipt.group, receipt.queue);
-        return;
+        return STATUS_EXPIRED;
     }
-    /* The consumer has given the message up, or asks for more time, which is refused. */
+    /* A simple consumer has given the message up, or asks for more time, which is refused. */
     uint64_t until_ms = core->now_ms + ((const struct shard_invisible *)op)->invisible_ms;
     core_custody_write(core, group, stale, CUSTODY_RETURNED, u64_min(until_ms, stale->by_time.key));
+    return STATUS_EXPIRED;
 }
 
 /* ---- ASK_GROUP_STALE ------------------------------------------------------------------------- */

@@ -5,5 +5,6 @@
 
 #include "compute/shard/core/ops/shard_core.h"
 
-/* Takes note of an operation whose receipt a reset has ended. */
-void core_stale_on_receipt(struct shard_core *core, const struct shard_op *op);
+/* Takes note of an operation whose receipt a reset has ended. Returns its answer, which is
+ * EXPIRED unless the operation must be repeated. */
+MUST_USE enum status core_stale_on_receipt(struct shard_core *core, const struct shard_op *op);

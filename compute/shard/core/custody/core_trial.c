@@ -12,6 +12,7 @@
 #include "net/proto/custody.h"
 
 #define RESERVATIONS_MAX 64u
+#define TRIERS_MAX       2u /* of one topic and group; the first one may have died */
 
 struct trial_reservation {
     struct trial_reservation *prev, *next;
@@ -130,9 +131,10 @@ static struct trial_reservation *reservation_find(
 
 bool core_trial_is_owed(const struct shard_core *core, const struct unacked *entry)
 {
+    bool has_failed = entry->custody == CUSTODY_OVERDUE || entry->custody == CUSTODY_FAILED;
     bool is_unanswered = entry->custody == CUSTODY_PLAIN   ? entry->client != 0
                          : entry->custody == CUSTODY_ALONE ? !entry->is_undisturbed
-                                                           : entry->custody != CUSTODY_OVERDUE;
+                                                           : !has_failed;
 
     return is_unanswered && entry->trial_count < CUSTODY_TRIALS_MAX &&
            core_custody_is_stored(core) && !BUG(core, buried_without_trial);
@@ -162,7 +164,18 @@ static struct trial_request request_of(const struct shard_receive *op)
         .attempt_max = op->retry.attempt_max };
 }
 
-void core_trial_postpone(struct shard_core *core, const struct receive_work *work)
+static uint32_t count_triers(const struct shard_core *core, const struct trial_request *request)
+{
+    uint32_t count = 0;
+
+    for (const struct trial_reservation *at = core->reservations; at != NULL; at = at->next)
+        count += at->request.group.value == request->group.value &&
+                 at->request.topic.value == request->topic.value &&
+                 at->request.lite_client == request->lite_client;
+    return count;
+}
+
+enum status core_trial_postpone(struct shard_core *core, const struct receive_work *work)
 {
     const struct trial_request request = request_of(work->op);
     struct position_walk walk = walk_begin(core, &request, false);
@@ -179,6 +192,7 @@ void core_trial_postpone(struct shard_core *core, const struct receive_work *wor
         }
         core_custody_flush(&batch);
     }
+    return count_triers(core, &request) < TRIERS_MAX ? STATUS_CONFLICT : STATUS_IN_USE;
 }
 
 static struct trial_counts count(
@@ -197,7 +211,8 @@ static struct trial_counts count(
         for (uint32_t at = 0; (entry = consumption_next(group, &at)) != NULL;) {
             if (entry->client != 0 && entry->by_time.key > core->now_ms &&
                 has_receiver(reservation, entry->client))
-                ++*(entry->custody == CUSTODY_ALONE ? &counts.alone : &counts.held);
+                ++*(entry->custody == CUSTODY_ALONE && entry->is_undisturbed ? &counts.alone
+                                                                             : &counts.held);
             else if (has_suspects)
                 counts.suspects += is_suspect(core, entry, request->attempt_max);
         }

@@ -21,5 +21,6 @@ bool core_trial_is_owed(const struct shard_core *core, const struct unacked *ent
  * OK: the receive has tried to take a suspect, and `work` has the outcome. */
 MUST_USE enum status core_trial_receive(struct shard_core *core, struct receive_work *work);
 /* Hides the visible suspects of the receive's topic for its invisible time. If they are still there
- * after that, they bring in another client. */
-void core_trial_postpone(struct shard_core *core, const struct receive_work *work);
+ * after that, they bring in another client. CONFLICT: this client is to try them. IN_USE: enough
+ * clients are reserved for them already. */
+MUST_USE enum status core_trial_postpone(struct shard_core *core, const struct receive_work *work);

@@ -11,7 +11,7 @@ static void fold_delivery(
     struct consumption *group, struct unacked *entry, const struct record_consume *record)
 {
     consumption_move(group, entry, entry->attempt, record->visible_at_ms);
-    if (record->custody == CUSTODY_RETURNED || record->custody == CUSTODY_SUSPECT)
+    if (record->custody != CUSTODY_OVERDUE && record->custody != CUSTODY_ALONE)
         consumption_set_client(group, entry, 0, 0, 0);
     entry->custody = record->custody;
     if (record->custody == CUSTODY_ALONE && entry->trial_count < CUSTODY_TRIALS_MAX)
@@ -72,7 +72,7 @@ static const struct unacked *last_held(const struct order_lane *lane, uint64_t n
         const struct unacked *entry = lane->out[i];
 
         if (entry->by_time.key > now_ms && entry->custody != CUSTODY_SUSPECT &&
-            !entry->is_suspended)
+            entry->custody != CUSTODY_FAILED && !entry->is_suspended)
             return entry;
     }
     return NULL;

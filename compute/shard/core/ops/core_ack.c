@@ -46,6 +46,22 @@ static void hide(
     (void)shard_core_write(core, &record);
 }
 
+/* Only a simple consumer extends a delivery. Any other gives it back, and a reset of its message
+ * group need not wait for the retry. */
+static void change_time(
+    struct shard_core *core, const struct record_receipt *delivery, uint64_t visible_at_ms)
+{
+    const struct consumption *group =
+        shard_state_consumption(&core->state, delivery->group, delivery->topic, delivery->queue);
+    const struct unacked *unacked = consumption_find(group, delivery->offset);
+
+    if (unacked->lane != NULL && core_custody_is_stored(core) &&
+        (unacked->client != 0 || unacked->custody == CUSTODY_FAILED))
+        core_custody_write(core, group, unacked, CUSTODY_FAILED, visible_at_ms);
+    else
+        hide(core, delivery, visible_at_ms);
+}
+
 /* A delivery without a client was returned before, or its consumer has answered after all. */
 static void take_back(
     struct shard_core *core, const struct record_receipt *delivery, uint64_t visible_at_ms)
@@ -83,7 +99,7 @@ enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *
     if (op->is_return)
         take_back(core, &delivery, op->invisible_until_ms);
     else
-        hide(core, &delivery, op->invisible_until_ms);
+        change_time(core, &delivery, op->invisible_until_ms);
     if (op->is_suspend && op->queue >= LITE_QUEUE_FIRST)
         core_lite_suspend(core, &delivery);
     op->head.wait.position = shard_core_position(core);

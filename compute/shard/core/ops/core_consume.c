@@ -744,11 +744,11 @@ static enum status receive_step(struct shard_core *core, struct receive_work *wo
         TRY(take_from_topic(core, work));
     }
     if (work->has_suspect)
-        core_trial_postpone(core, work);
-    if (work->has_suspect || trial != STATUS_NOT_FOUND) /* the hint was for any member */
+        trial = core_trial_postpone(core, work);
+    if (trial != STATUS_NOT_FOUND) /* the hint was for any member */
         core_interest_offer(core, work->op->topic, work->op->group);
-    if (work->has_suspect || trial == STATUS_IN_USE)
-        return work->has_suspect ? STATUS_CONFLICT : STATUS_IN_USE;
+    if (trial == STATUS_CONFLICT || trial == STATUS_IN_USE)
+        return trial;
     if ((work->op->order != 0 || work->has_released) && work->op->filter.lite_client == 0 &&
         work->taken_count > 0) /* it may have found more lanes */
         core_interest_offer(core, work->op->topic, work->op->group);

@@ -158,7 +158,7 @@ static void time_out_one(
 {
     uint64_t now_ms = batch->core->now_ms, at_ms = unacked->by_time.key;
 
-    if (unacked->custody == CUSTODY_PLAIN && unacked->receive == 0 && at_ms > now_ms &&
+    if (unacked->custody != CUSTODY_OVERDUE && unacked->receive == 0 && at_ms > now_ms &&
         at_ms - now_ms <= clients->period_ms / 2 && unacked->renew_until_ms <= at_ms &&
         is_heard(batch->core, unacked->client, clients))
         core_custody_add(batch, unacked, at_ms);

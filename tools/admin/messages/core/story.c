@@ -85,6 +85,7 @@ static enum story_kind kind_of(const struct record *record)
         [CUSTODY_OVERDUE] = STORY_OVERDUE,
         [CUSTODY_SUSPECT] = STORY_SUSPECTED,
         [CUSTODY_ALONE] = STORY_ALONE,
+        [CUSTODY_FAILED] = STORY_NACKED,
     };
 
     if (record->type == RECORD_CUSTODY)

@@ -47,7 +47,7 @@ static void use_receipt(enum shard_op_kind kind, struct record_entry entry)
         .invisible_ms = 1000 };
 
     cr_assert(core_group_is_ended(core, &op.head));
-    core_stale_on_receipt(core, &op.head);
+    cr_assert_eq(core_stale_on_receipt(core, &op.head), STATUS_EXPIRED);
 }
 
 static struct stale_row listed(void)
@@ -124,13 +124,26 @@ Test(core_stale, a_goodbye_ends_it)
     cr_expect_str_eq(receive(2), "a");
 }
 
-Test(core_stale, a_reported_failure_ends_it_after_the_delay)
+Test(core_stale, a_reported_failure_ends_it)
 {
     reset_to(GROUP_TO_LATEST);
     send("a");
     use_receipt(SHARD_OP_INVISIBLE, held[1]);
-    cr_assert_str_eq(receive(2), "");
-    live(1, 1000);
+    cr_expect_str_eq(receive(2), "a");
+}
+
+Test(core_stale, a_message_that_waits_for_its_retry_holds_up_nothing)
+{
+    struct shard_invisible nack = {
+        .group = GROUP, .topic = TOPIC, .offset = 1, .attempt = 1, .invisible_ms = 7200000
+    };
+
+    acknowledge(held[0]);
+    for (int repeated = 0; repeated < 2; repeated++)
+        cr_assert_eq(core_ack_invisible(core, &nack), STATUS_OK);
+    fail_over();
+    reset_to(GROUP_TO_LATEST);
+    send("a");
     cr_expect_str_eq(receive(2), "a");
 }
 

@@ -190,6 +190,36 @@ Test(core_trial, a_disturbed_trial_is_repeated)
     cr_expect_eq(dead_count(), 0);
 }
 
+Test(core_trial, a_trial_that_hangs_becomes_an_ordinary_delivery_and_fails)
+{
+    wish.retry.attempt_max = 1;
+    send("a");
+    cr_assert_str_eq(receive(1), "a");
+    classic_wait(&test, PERIOD_MS);
+    permit(2);
+    cr_assert_str_eq(receive(2), "a");
+    cr_assert_eq(ask(2, (struct trial_request){ .token = 5, .is_disturbed = 1 }), STATUS_OK);
+    cr_expect(counts.alone == 0 && counts.held == 1);
+    release(2);
+    live(2, RENEW_MS);
+    cr_assert_str_eq(receive(2), "");
+    cr_expect_eq(dead_count(), 1);
+}
+
+Test(core_trial, suspects_reserve_at_most_two_consumers)
+{
+    const struct trial_request waiting = { .token = 5, .permitted = TRIAL_NO_SHARD };
+
+    send("a");
+    crash_twice("a");
+    send("b");
+    for (uint64_t client = 3; client <= 4; client++)
+        cr_assert_eq(ask(client, waiting), STATUS_OK);
+    cr_assert_str_eq(receive(5), "");
+    cr_expect_eq(got.status, STATUS_IN_USE);
+    cr_expect_str_eq(receive(5), "b");
+}
+
 Test(core_trial, a_lower_limit_of_attempts_buries_no_suspect)
 {
     wish.retry.attempt_max = 17;
