@@ -9,6 +9,7 @@
 
 #define ARENA_BYTES      (64u << 20)
 #define PLACES_MAX       1024u
+#define HEARTBEAT_MS     12000u      /* Clients send one every ten seconds. */
 #define PLACED_NS        1000000000u /* they are looked up so often at most */
 #define INSTANCES_FORMAT 7u          /* from which other nodes are told whose the clients are */
 
@@ -159,7 +160,7 @@ static bool is_alive(const struct renewal *renewal, const struct session *sessio
     uint64_t silent_ms = (env_now_ns(renewal->options.env) - session->seen_ns) / 1000000u;
     bool is_connected = session->telemetry != NULL || session->poll_count > 0;
 
-    return silent_ms <= (is_connected ? period_ms / 3 * 2 : period_ms / 4);
+    return silent_ms <= (is_connected ? u64_max(period_ms / 3 * 2, HEARTBEAT_MS) : period_ms / 4);
 }
 
 static void add_number(struct renewal *renewal, struct instance_id instance, uint64_t number)
