@@ -81,8 +81,8 @@ static void advise_ordered(struct admin_group_query *query, struct json_value *o
     if (!holds_stale(object))
         return;
     admin_advise(admin,
-        "note: to keep their order, %llu message groups continue only when the messages that were "
-        "in flight are finished, or their invisible time ends",
+        "note: to keep their order, some message groups (%llu) continue only when the messages "
+        "that were in flight are finished, or one invisible time after their consumer is gone",
         (unsigned long long)json_get_u64(object, "staleBatches", 0));
     if (admin_group_members_name(object, holds_stale, names))
         admin_advise(admin,
@@ -243,6 +243,21 @@ static bool sets_offsets(const struct json_value *member)
     return has_type(member, "pull") && strcmp(json_get_text(member, "protocol", ""), "grpc") == 0;
 }
 
+static bool has_cache(const struct json_value *member)
+{
+    return has_type(member, "push") && strcmp(json_get_text(member, "protocol", ""), "grpc") == 0 &&
+           !holds_stale(member);
+}
+
+static bool skips_some(const struct group_move *moves, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (moves[i].lag > moves[i].max_offset - moves[i].to)
+            return true;
+    }
+    return false;
+}
+
 void admin_group_followers_tell(struct admin_group_query *query, const char *group,
     const struct group_move *moves, uint32_t count)
 {
@@ -259,6 +274,11 @@ void admin_group_followers_tell(struct admin_group_query *query, const char *gro
         drop_unused_offsets(query, group, json_get(object, "members"), moves, count);
         advise_ordered(query, object);
     }
+    if (skips_some(moves, count) && admin_group_members_name(object, has_cache, names))
+        admin_advise(admin,
+            "note: these gRPC push consumers cannot be told, and first finish the messages in "
+            "their caches: %s. To skip those too, they need a restart.",
+            names);
     if (admin_group_members_name(object, sets_offsets, names))
         admin_advise(admin,
             "warning: these gRPC pull consumers set their own offsets, which overwrites a reset: "

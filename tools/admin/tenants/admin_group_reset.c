@@ -54,8 +54,8 @@ static int topics_find(struct admin_group_query *query, struct bytes *topics)
             "the group has read too many topics for one reset");
     if (out.used_bytes == 0)
         return admin_fail(admin, ADMIN_NOT_FOUND, query->what,
-            "use --topic to set its start position in a topic",
-            "the group has not read any topic yet");
+            "use --topic to set its start position in a topic, or to move broadcasting consumers",
+            "the server has no offsets of the group");
     *topics = writer_slice(&out);
     return ADMIN_DONE;
 }
