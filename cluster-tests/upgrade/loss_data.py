@@ -47,7 +47,8 @@ def store(opened: cluster.Cluster, *instance_flags: str) -> list[dict[str, Any]]
     client = opened.client(INSTANCE, INSTANCE, opened.ask("user", "create", INSTANCE, *HERE)["secretKey"])
     for topic in ("kept", "left"):
         opened.do("topic", "create", topic, "--queues", "2", *HERE)
-        opened.receive(client, topic, "late", 1, "--wait", "2s")
+        opened.do("message", "send", topic, "read", "--client", client)  # Only a delivery shows a shard that no filter is used.
+        opened.receive(client, topic, "late", 1, "--wait", "30s", "--ack")
         opened.do("message", "send", topic, "purged", "--count", "5", "--client", client)
         opened.do("topic", "purge", topic, "--yes", *HERE)
     opened.do("message", "send", "kept", "skipped", "--count", "7", "--client", client)
