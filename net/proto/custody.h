@@ -31,7 +31,7 @@ struct trial_request {
 };
 
 struct trial_counts {
-    uint64_t held;     /* ordinary deliveries that the client has, of any topic */
+    uint64_t held;     /* ordinary deliveries that the client has, of any topic and group */
     uint64_t alone;    /* trials that it has */
     uint64_t suspects; /* messages of the topic that wait for a trial */
 };

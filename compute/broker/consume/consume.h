@@ -21,15 +21,16 @@ struct consume_op {
     struct filter filter; /* its memory is valid until `done` */
     uint32_t message_max;
     uint64_t invisible_ms;
-    uint64_t client;        /* the push consumer for which deliveries are renewed; 0: none */
-    uint64_t push_client;   /* the number of a gRPC push or POP consumer, for trials; 0: none */
-    bool is_proxied;        /* an HTTP/2 proxy hides whether the answer arrives */
-    uint64_t poll_until_ns; /* the poll parks until then; 0: it does not park */
-    uint64_t deadline_ns;   /* it may wait until then for a quota share or a sleeping instance */
-    uint8_t order;          /* as in shard_receive */
-    uint64_t attempt_id;    /* as in shard_receive */
-    bool is_seeking;        /* some shard may have given a batch to that attempt id before */
-    bool starts_at_oldest;  /* where the group has no position yet */
+    uint64_t client;            /* the push consumer for which deliveries are renewed; 0: none */
+    uint64_t push_client;       /* the number of a gRPC push or POP consumer, for trials; 0: none */
+    const char *push_client_id; /* borrowed: the id of that client */
+    bool is_proxied;            /* an HTTP/2 proxy hides whether the answer arrives */
+    uint64_t poll_until_ns;     /* the poll parks until then; 0: it does not park */
+    uint64_t deadline_ns;  /* it may wait until then for a quota share or a sleeping instance */
+    uint8_t order;         /* as in shard_receive */
+    uint64_t attempt_id;   /* as in shard_receive */
+    bool is_seeking;       /* some shard may have given a batch to that attempt id before */
+    bool starts_at_oldest; /* where the group has no position yet */
     void (*done)(struct consume_op *poll); /* runs once, never inside a call of this header */
     void *context;
     /* Returns those of shard_receive, valid until its next call. It may be NULL. */

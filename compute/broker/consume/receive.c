@@ -168,6 +168,7 @@ void receive_submit(struct receive *receive, struct session *session)
         broker_has_format(receive->request->broker, FORMAT_CUSTODY))
         receive->poll.push_client =
             renewal_client(session->instance, bytes_from_text(session->client_id));
+    receive->poll.push_client_id = receive->request->client_id;
     request_hold(receive->request);
     consume_submit(receive->request->broker, &receive->poll);
 }

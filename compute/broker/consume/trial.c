@@ -4,6 +4,8 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/log.h"
+#include "base/text.h"
+#include "compute/broker/clients/session.h"
 #include "compute/router/ask_all.h"
 #include "net/proto/custody.h"
 
@@ -15,7 +17,8 @@
 /* After this many invisible times, trials begin beside what the client still holds. A message that
  * has run for so long is unlikely to kill it, and one that hangs must not stop it for hours. For
  * the same reason, a trial that takes so long counts as an ordinary delivery from then on. */
-#define DRAIN_PERIODS 10u
+#define DRAIN_PERIODS 3u
+#define CLIENTS_MAX   64u /* of one process */
 
 static_assert(ROUND_MS + PAUSE_MS_MAX < TRIAL_LEASE_MS, "a reservation lasts until the next round");
 
@@ -30,6 +33,8 @@ struct trial_run {
     uint64_t changed_ns; /* when the counts last changed */
     uint64_t busy_ns;    /* the same, or when the client last had something to finish */
     struct trial_counts counts;
+    char process[NAME_BYTES_MAX + 1]; /* how the ids of its process begin; empty if unknown */
+    uint32_t client_count;            /* The first receivers are the clients of that process. */
     uint32_t receiver_count;
     struct trial_request request; /* it is sent together with the receivers */
     uint64_t receivers[TRIAL_RECEIVERS_MAX];
@@ -41,21 +46,56 @@ static_assert(offsetof(struct trial_run, receivers) ==
 
 static void on_round(struct ask_all *ask);
 
-static void add_receiver(const struct view_node *node, void *context)
+/* The official clients begin their ids with HOST@PID, followed by @ or #. */
+static struct bytes process_of(const char *client_id)
+{
+    const char *at = strchr(client_id, '@');
+    const char *end = at == NULL ? NULL : at + 1 + strspn(at + 1, "0123456789");
+
+    if (at == NULL || end == at + 1 || (*end != '@' && *end != '#'))
+        return BYTES_NONE;
+    return bytes_make(client_id, (size_t)(end + 1 - client_id));
+}
+
+static bool has_client(const struct trial_run *run, uint64_t client)
+{
+    for (uint32_t i = 0; i < run->client_count; i++) {
+        if (run->receivers[i] == client)
+            return true;
+    }
+    return false;
+}
+
+/* A message of any group kills all consumers of its process, so the run reserves them all. */
+static void add_sibling(struct session *session, void *context)
 {
     struct trial_run *run = (struct trial_run *)context;
 
-    if (run->receiver_count < TRIAL_RECEIVERS_MAX)
-        run->receivers[run->receiver_count++] =
-            run->receivers[0] ^ custody_place(bytes_from_text(node->advertise));
+    if (session->instance.value != run->instance.value || session->kind == SESSION_PRODUCER ||
+        strncmp(session->client_id, run->process, strlen(run->process)) != 0)
+        return;
+    uint64_t client = custody_client(run->instance, bytes_from_text(session->client_id));
+    if (run->client_count < CLIENTS_MAX && !has_client(run, client))
+        run->receivers[run->client_count++] = client;
+}
+
+static void add_receivers(const struct view_node *node, void *context)
+{
+    struct trial_run *run = (struct trial_run *)context;
+    uint64_t place = custody_place(bytes_from_text(node->advertise));
+
+    for (uint32_t i = 0; i < run->client_count && run->receiver_count < TRIAL_RECEIVERS_MAX; i++)
+        run->receivers[run->receiver_count++] = run->receivers[i] ^ place;
 }
 
 static void begin_round(struct trial_run *run)
 {
     struct broker *broker = run->broker;
 
-    run->receiver_count = 1;
-    cluster_view_each_compute(broker->view, add_receiver, run);
+    if (run->process[0] != 0)
+        session_each(broker->sessions, add_sibling, run);
+    run->receiver_count = run->client_count;
+    cluster_view_each_compute(broker->view, add_receivers, run);
     run->ask = (struct ask_all){
         .request = { .instance = run->instance,
             .shard = ASK_EVERY_SHARD,
@@ -164,7 +204,7 @@ static void on_round(struct ask_all *ask)
 bool trial_is_running(const struct consume_op *poll)
 {
     for (const struct trial_run *run = poll->broker->trials; run != NULL; run = run->next) {
-        if (run->receivers[0] == poll->push_client && run->request.group.value == poll->group.value)
+        if (has_client(run, poll->push_client))
             return true;
     }
     return false;
@@ -190,7 +230,8 @@ void trial_begin(const struct consume_op *poll)
         .attempt_max = group->max_attempts,
         .token = env_random(broker->env),
         .permitted = TRIAL_NO_SHARD };
-    run->receivers[0] = poll->push_client;
+    run->receivers[run->client_count++] = poll->push_client;
+    (void)text_copy(run->process, sizeof(run->process), process_of(poll->push_client_id));
     DL_APPEND(broker->trials, run);
     broker_task_begin(broker);
     broker->metrics->trial_run_count++;

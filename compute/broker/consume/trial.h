@@ -1,5 +1,6 @@
 /* Reserves a push consumer in all shards of its instance, so that it can try suspects alone. The
- * terms are those of compute/shard/core/custody/core_trial.h.
+ * other consumers of its process are reserved with it, and count as the same client. The terms are
+ * those of compute/shard/core/custody/core_trial.h.
  *
  * A run asks all shards again and again. Each answer says what the client still holds there. When
  * it holds nothing anywhere, the run permits one shard to give it suspects. The run ends when no

@@ -25,13 +25,13 @@ struct trial_reservation {
 
 /* ---- positions ------------------------------------------------------------------------------- */
 
-/* Goes through a group's positions: those in one topic, or with topic 0 in all. Of lite topics it
- * visits only those that `lite_client` subscribes to. */
+/* Goes through a group's positions in one topic, or with topic 0 through those of all groups. Of
+ * lite topics it visits only those that `lite_client` subscribes to. */
 struct position_walk {
     const struct shard_state *state;
     struct group_id group;
     struct topic_id topic;
-    uint32_t index;
+    uint32_t index, group_index;
     const struct lite_subscription *subscription;
 };
 
@@ -44,7 +44,7 @@ static struct position_walk walk_begin(
     struct topic_id topic = is_of_all_topics ? (struct topic_id){ 0 } : request->topic;
 
     return (struct position_walk){ state, request->group, topic,
-        shard_state_queue_index(state, topic, 0), lite == NULL ? NULL : lite->subscriptions };
+        shard_state_queue_index(state, topic, 0), 0, lite == NULL ? NULL : lite->subscriptions };
 }
 
 static struct consumption *walk_next(struct position_walk *walk)
@@ -57,13 +57,17 @@ static struct consumption *walk_next(struct position_walk *walk)
         return lite_state_turn(subscription);
     }
     while (walk->index < state->queue_count) {
-        const struct shard_queue *queue = state->queues[walk->index++];
+        const struct shard_queue *queue = state->queues[walk->index];
+        bool is_lite = queue->queue >= LITE_QUEUE_FIRST && queue->queue < UINT32_MAX;
 
         if (walk->topic.value != 0 && queue->topic.value != walk->topic.value)
             break;
-        if (queue->queue >= LITE_QUEUE_FIRST && queue->queue < UINT32_MAX)
-            walk->index = shard_state_queue_index(state, queue->topic, UINT32_MAX);
-        else if (shard_state_group(queue, walk->group) != NULL)
+        if (walk->topic.value == 0 && !is_lite && walk->group_index < queue->group_count)
+            return queue->groups[walk->group_index++];
+        walk->group_index = 0;
+        walk->index =
+            is_lite ? shard_state_queue_index(state, queue->topic, UINT32_MAX) : walk->index + 1;
+        if (walk->topic.value != 0 && !is_lite && shard_state_group(queue, walk->group) != NULL)
             return shard_state_group(queue, walk->group);
     }
     return NULL;
@@ -110,8 +114,7 @@ static void disturb(
 }
 
 /* Also ends the reservations that have run out, or that began before the time was set back. */
-static struct trial_reservation *reservation_find(
-    struct shard_core *core, struct group_id group, uint64_t receiver)
+static struct trial_reservation *reservation_find(struct shard_core *core, uint64_t receiver)
 {
     struct trial_reservation *found = NULL;
 
@@ -120,7 +123,7 @@ static struct trial_reservation *reservation_find(
         if (at->until_ms <= core->now_ms || at->until_ms > core->now_ms + TRIAL_LEASE_MS) {
             disturb(core, at, at->until_ms - TRIAL_LEASE_MS);
             reservation_end(core, at);
-        } else if (at->request.group.value == group.value && has_receiver(at, receiver)) {
+        } else if (has_receiver(at, receiver)) {
             found = at;
         }
     }
@@ -205,9 +208,12 @@ static struct trial_counts count(
     const struct unacked *entry;
 
     while ((group = walk_next(&walk)) != NULL) {
-        bool has_suspects =
-            group->queue->topic.value == request->topic.value && !core_use_holds(core, group);
+        bool has_suspects = group->group.value == request->group.value &&
+                            group->queue->topic.value == request->topic.value &&
+                            !core_use_holds(core, group);
 
+        if (!has_suspects && group->renewed_count == 0)
+            continue;
         for (uint32_t at = 0; (entry = consumption_next(group, &at)) != NULL;) {
             if (entry->client != 0 && entry->by_time.key > core->now_ms &&
                 has_receiver(reservation, entry->client))
@@ -268,7 +274,7 @@ static enum status try_next(struct shard_core *core, struct receive_work *work)
 enum status core_trial_receive(struct shard_core *core, struct receive_work *work)
 {
     const struct shard_receive *op = work->op;
-    const struct trial_reservation *reservation = reservation_find(core, op->group, op->client);
+    const struct trial_reservation *reservation = reservation_find(core, op->client);
 
     if (reservation == NULL || op->client == 0)
         return STATUS_NOT_FOUND;
@@ -277,6 +283,7 @@ enum status core_trial_receive(struct shard_core *core, struct receive_work *wor
     if (subscriber != NULL)
         subscriber->seen_ms = core->now_ms;
     if (!reservation->is_permitted || reservation->request.topic.value != op->topic.value ||
+        reservation->request.group.value != op->group.value ||
         (count(core, reservation).alone > 0 && !BUG(core, trials_overlap)))
         return STATUS_IN_USE;
     enum status status = try_next(core, work);
@@ -318,7 +325,7 @@ enum status core_ask_group_trial(struct shard_core *core, struct ask_work *work)
     if (!core_custody_is_stored(core))
         return STATUS_VERSION;
     work->needs_no_proof = true;
-    struct trial_reservation *reservation = reservation_find(core, request.group, client);
+    struct trial_reservation *reservation = reservation_find(core, client);
     if (reservation != NULL &&
         (request.is_release != 0 ? reservation->request.token != request.token
                                  : reservation->request.token < request.token))
