@@ -16,6 +16,8 @@ struct env_http_response {
     bool is_whole; /* the body's end has arrived, as shown by its length or its last chunk */
     bool has_etag;
     uint64_t date_ms;       /* the Date header, or 0 */
+    uint64_t modified_ms;   /* the Last-Modified header, or 0 */
+    uint64_t expiry_ms;     /* the date in the x-amz-expiration header, or 0 */
     char content_range[80]; /* that header's value, or empty */
     const char *error;      /* a constant text, unless the status is OK or CANCELLED */
 };
@@ -31,8 +33,8 @@ struct env_http_request {
     const char *headers; /* in: a line "name:value\n" for each */
     const char *ca_file; /* in: replaces the system's authorities, unless it is empty */
     struct bytes body;   /* in, PUT */
-    /* in: this much is discarded from the body of a response with the code 200, which is what a
-     * server sends if it ignores a Range header. */
+    /* in: this much is discarded from the body of a response with the code 200 and without a
+     * Content-Range, which is what a server sends if it ignores a Range header. */
     uint64_t skip_bytes;
     size_t body_bytes_max;             /* in: the transfer ends here, with the status OK */
     struct env_http_response response; /* out */

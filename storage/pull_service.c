@@ -4,6 +4,8 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "net/proto/disk.h"
+#include "net/proto/format.h"
+#include "storage/segments/segment_store_cold.h"
 
 #define PULLS_MAX   32u
 #define PART_BYTES  KIB(16)
@@ -84,13 +86,24 @@ static void on_timer(struct env_timer *timer)
         env_timer_start(service->env, timer, u64_max(next_ns, service->next_ns), on_timer);
 }
 
+static enum status refusal_of(struct segment_store *store, const struct segment_store_read *read)
+{
+    const struct segment *segment = segment_table_find(&store->table, read->request.segment);
+    bool is_absent = read->status == STATUS_NOT_FOUND || read->status == STATUS_AGAIN;
+
+    return is_absent && store->format >= FORMAT_CUSTODY && segment != NULL &&
+                   segment_store_cold_is_empty(segment)
+               ? DISK_PULL_ONLY_COLD
+               : read->status;
+}
+
 static void on_read(struct segment_store_read *read)
 {
     struct pull *pull = CONTAINER_OF(read, struct pull, read);
     struct pull_service *service = pull->service;
 
     if (read->status != STATUS_OK || pull->is_cancelled) {
-        pull_end(pull, pull->is_cancelled ? STATUS_CANCELLED : read->status);
+        pull_end(pull, pull->is_cancelled ? STATUS_CANCELLED : refusal_of(service->store, read));
         return;
     }
     pull->size_bytes = read->result.blocks.size_bytes;

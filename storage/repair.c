@@ -5,7 +5,7 @@
  *   IDLE -> READY -> ASKING -> PUTTING -> IDLE
  *             ^________|__________|  another replica
  *
- * An uploaded segment's piece is first DOWNLOADING, because the replicas may have dropped it.
+ * If no replica gives an uploaded segment's piece, it is DOWNLOADING from the bucket.
  *
  * Pieces take turns on the link, each at the whole rate: one is asked for when the one before it
  * should have come. So the link stays busy while others are read or written. A piece is written in
@@ -15,9 +15,12 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/proto/disk.h"
+#include "net/proto/format.h"
 #include "net/rpc/rpc_peers.h"
+#include "storage/cold/cold.h"
 #include "storage/cold/cold_read.h"
 #include "storage/core/pace.h"
+#include "storage/segments/segment_store_cold.h"
 
 #define JOBS            4u
 #define LOOK_MS         1000u
@@ -41,6 +44,9 @@ struct job {
     uint8_t tried_count; /* for this piece */
     bool is_asked;       /* one of them was */
     bool tries_bucket;
+    bool prefers_bucket;  /* The bucket gave the segment's last piece. */
+    uint8_t cold_count;   /* replicas that have no blocks of the segment */
+    bool has_holder;      /* one that answered may have some */
     struct rpc_call call;
     struct cold_read download;
     uint64_t rate;
@@ -100,6 +106,8 @@ static void job_ready(struct job *job)
     job->state = READY;
     job->tried_count = 0;
     job->tries_bucket = job->missing.is_uploaded;
+    job->cold_count = 0;
+    job->has_holder = false;
     job->missing.bad_end = 0;
     job->is_asked = job->missing.is_away = job->missing.is_hole = false;
 }
@@ -144,9 +152,14 @@ static void job_pass_on(struct job *job)
 
 static void job_ask_another(struct job *job, enum status status)
 {
+    bool is_cold = status == DISK_PULL_ONLY_COLD ||
+                   (status == STATUS_NOT_FOUND && job->repair->options.store->format < FORMAT_CUSTODY);
+    bool lacks_it = status == STATUS_AGAIN || status == STATUS_NOT_FOUND || status == STATUS_CORRUPT;
+
     /* Any other answer says nothing about what it has: it is as good as away. */
-    job->missing.is_away |=
-        status != STATUS_AGAIN && status != STATUS_NOT_FOUND && status != STATUS_CORRUPT;
+    job->missing.is_away |= !is_cold && !lacks_it;
+    job->has_holder |= !is_cold && (lacks_it || status == STATUS_OVERLOAD);
+    job->cold_count += is_cold;
     job->missing.is_hole |= status != STATUS_AGAIN;
     if (job->got_bytes == 0)
         job_book(job, JOURNAL_PAGE_BYTES);
@@ -259,6 +272,7 @@ static void on_downloaded(struct cold_read *read)
 {
     struct job *job = CONTAINER_OF(read, struct job, download);
 
+    job->prefers_bucket = read->status == STATUS_OK;
     if (read->status == STATUS_OK) {
         job_take(job, read->result.blocks.size_bytes, read->result.blocks);
         job_put(job);
@@ -272,7 +286,7 @@ static void on_downloaded(struct cold_read *read)
 }
 
 /* Nodes of the version before know only READ. */
-static void job_ask(struct job *job, uint64_t now_ns)
+static void job_ask(struct job *job, bool downloads, uint64_t now_ns)
 {
     struct repair *repair = job->repair;
     const struct segment_store_missing *missing = &job->missing;
@@ -301,7 +315,7 @@ static void job_ask(struct job *job, uint64_t now_ns)
     job->booked_bytes = 0;
     repair->next_ns = now_ns;
     job_book(job, piece_bytes);
-    if (job->tries_bucket) {
+    if (downloads) {
         job->tries_bucket = false;
         job->state = DOWNLOADING;
         job->download =
@@ -337,6 +351,31 @@ static bool job_find_replica(struct job *job)
     return false;
 }
 
+/* Returns true if the segment may stay in the bucket, because no replica has any of it. */
+static bool job_stays_cold(const struct job *job)
+{
+    enum cold_peers peers = job->has_holder         ? COLD_PEERS_UNKNOWN
+                            : !job->missing.is_away ? COLD_PEERS_EMPTY
+                            : job->cold_count > 0   ? COLD_PEERS_SOME_AWAY
+                                                    : COLD_PEERS_AWAY;
+
+    return job->missing.is_uploaded && !job->missing.is_mend &&
+           segment_store_cold_on_peers(job->repair->options.store, job->missing.id, peers);
+}
+
+/* During an outage only one job waits for the bucket, so that the others can copy from disks. */
+static bool job_may_download(struct job *job)
+{
+    struct repair *repair = job->repair;
+
+    if (job->tries_bucket && job != repair->jobs && !job->missing.is_mend &&
+        cold_is_failing(repair->options.cold)) {
+        job->tries_bucket = job->prefers_bucket = false;
+        job->missing.is_away = job->missing.is_hole = true;
+    }
+    return job->tries_bucket;
+}
+
 /* ---- the jobs -------------------------------------------------------------------------------- */
 
 /* Its own segment first. A new one begins at any replica: so all of them give. */
@@ -348,6 +387,7 @@ static bool job_find_work(struct job *job)
     if (!segment_store_repair_next(repair->options.store, &job->missing))
         return false;
     segment_store_repair_later(repair->options.store, job->missing.id, TAKEN_MS);
+    job->prefers_bucket &= segment_equal(before, job->missing.id);
     if (!segment_equal(before, job->missing.id) || job->replica >= job->missing.replica_count)
         job->replica = (uint8_t)(env_random(repair->env) % job->missing.replica_count);
     job_ready(job);
@@ -381,14 +421,19 @@ static void on_timer(struct env_timer *timer)
 
         if (job->state != READY)
             continue;
-        if (!job->tries_bucket && !job_find_replica(job)) {
+        bool downloads = (job->prefers_bucket && job->tries_bucket) || !job_find_replica(job);
+        if (downloads && !job->prefers_bucket && job->tries_bucket && job_stays_cold(job)) {
+            job_end(job, STATUS_AGAIN);
+            return;
+        }
+        if (downloads && !job_may_download(job)) {
             job_end(job, job->missing.is_away ? STATUS_UNAVAILABLE : STATUS_NOT_FOUND);
             return; /* it comes again at once */
         }
         is_waiting |= now_ns < repair->next_ns;
         if (now_ns >= repair->next_ns) {
             repair->turn = turn + 1;
-            job_ask(job, now_ns);
+            job_ask(job, downloads, now_ns);
         }
     }
     step_at(repair, is_waiting ? u64_min(repair->next_ns, repair->look_ns) : repair->look_ns);
@@ -426,6 +471,7 @@ void repair_mend(struct repair *repair, const struct segment *segment, uint64_t 
         .is_mend = true };
     memcpy(job->missing.replicas, segment->replicas, sizeof(segment->replicas));
     job->replica = 0;
+    job->prefers_bucket = false;
     job->mended = done;
     job->mended_context = context;
     job_ready(job);

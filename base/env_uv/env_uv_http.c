@@ -114,6 +114,17 @@ static bool header_matches(struct bytes line, const char *name, char *value, siz
     return true;
 }
 
+#define EXPIRY_DATE "expiry-date=\""
+
+/* The date ends at a quotation mark, if there is one. Returns 0 if it is invalid. */
+static uint64_t date_ms(const struct libcurl *curl, char *text)
+{
+    text[strcspn(text, "\"")] = 0;
+    time_t seconds = curl->getdate(text, NULL);
+
+    return seconds > 0 && seconds <= UINT32_MAX ? (uint64_t)seconds * 1000 : 0;
+}
+
 /* This callback and on_body() end the transfer by returning 0. */
 static size_t on_header(const char *text, size_t size, size_t count, void *context)
 {
@@ -126,11 +137,13 @@ static size_t on_header(const char *text, size_t size, size_t count, void *conte
 
     (void)curl->easy_getinfo(transfer->handle, CURLINFO_RESPONSE_CODE, &code);
     response->code = (uint32_t)code;
-    if (header_matches(line, "date:", value, sizeof(value))) {
-        time_t seconds = curl->getdate(value, NULL);
-
-        response->date_ms = seconds > 0 && seconds <= UINT32_MAX ? (uint64_t)seconds * 1000 : 0;
-    }
+    if (header_matches(line, "date:", value, sizeof(value)))
+        response->date_ms = date_ms(curl, value);
+    if (header_matches(line, "last-modified:", value, sizeof(value)))
+        response->modified_ms = date_ms(curl, value);
+    if (header_matches(line, "x-amz-expiration:", value, sizeof(value)) &&
+        strncmp(value, EXPIRY_DATE, strlen(EXPIRY_DATE)) == 0)
+        response->expiry_ms = date_ms(curl, value + strlen(EXPIRY_DATE));
     response->has_etag |= header_matches(line, "etag:", value, sizeof(value));
     transfer->is_framed |= header_matches(line, "content-length:", value, sizeof(value));
     if (header_matches(line, "transfer-encoding:", value, sizeof(value)))
@@ -148,7 +161,7 @@ static size_t on_body(const char *part, size_t size, size_t count, void *context
     struct env_http_response *response = &request->response;
     size_t part_bytes = size * count, skip_bytes = 0;
 
-    if (response->code == 200)
+    if (response->code == 200 && response->content_range[0] == 0)
         skip_bytes = u64_min(part_bytes, request->skip_bytes - transfer->skipped_bytes);
     transfer->skipped_bytes += skip_bytes;
     size_t kept_bytes =

@@ -3,7 +3,7 @@ tide_library(tide_proto SOURCES block.c storage.c member.c meta.c meta_row.c rec
         ask.c group.c loss.c
         bill.c bucket.c capacity.c copies.c delay_levels.c disk.c enrol.c events.c fields.c operator_message.c operators.c own_users.c pool.c probe.c quota.c shard_report.c space.c voters.c
         access_*.c filter*.c growth.c layout.c lite.c mirror_state.c networks.c
-        topic_clients.c topic_rates.c transaction.c witness.c
+        topic_clients.c topic_rates.c transaction.c upload.c witness.c
     USES tide_base)
 
 # The scanner and the parser of SQL92 filters. Generated files are not held to our warnings.

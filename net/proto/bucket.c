@@ -77,10 +77,8 @@ static const char *path_parse(const char *path, struct bucket_url *url)
         return "the URL names no bucket; use " URL_FORM ", also for the virtual-host style";
     const char *name = path + 1;
     size_t name_bytes = strcspn(name, "/");
-    if (name_bytes < 3 || name_bytes > 63 || strspn(name, LOWER_CASE DIGITS ".-") != name_bytes ||
-        strchr(".-", name[0]) != NULL || strchr(".-", name[name_bytes - 1]) != NULL)
-        return "a bucket's name must have 3 to 63 lower-case letters, digits, dots or hyphens, "
-               "with a letter or a digit at each end";
+    if (name_bytes == 0 || strspn(name, ALPHANUMERIC ".-_~:") != name_bytes)
+        return "a bucket's name may contain only ASCII letters, digits and the characters .-_~:";
     const char *prefix = name + name_bytes + (name[name_bytes] == '/');
     if (!has_only(prefix, ALPHANUMERIC "/.-_="))
         return "the URL's prefix may contain only ASCII letters, digits and the characters /.-_=";
@@ -118,6 +116,29 @@ const char *bucket_url_parse(const char *text, struct bucket_url *out)
     return problem;
 }
 
+bool bucket_url_has_plain_name(const struct bucket_url *url)
+{
+    const char *name = (const char *)url->name.base;
+    size_t name_bytes = url->name.size_bytes;
+
+    return name_bytes >= 3 && name_bytes <= 63 &&
+           strspn(name, LOWER_CASE DIGITS ".-") == name_bytes && strchr(".-", name[0]) == NULL &&
+           strchr(".-", name[name_bytes - 1]) == NULL;
+}
+
+void bucket_rules_text(uint64_t expiry_days, uint64_t archive_days, char out[BUCKET_REASON_BYTES])
+{
+    bool expires = expiry_days != 0 && (archive_days == 0 || expiry_days <= archive_days);
+
+    out[0] = 0;
+    if (expiry_days != 0 || archive_days != 0)
+        (void)text_format(out, BUCKET_REASON_BYTES,
+            BUCKET_RULES_TEXT " %s objects after %llu d. Their messages then %s.",
+            expires ? "expires" : "archives",
+            (unsigned long long)(expires ? expiry_days : archive_days),
+            expires ? "are lost, whatever the retention is" : "cannot be read");
+}
+
 static bool is_clean_text(const char *text)
 {
     for (size_t i = 0; i < BUCKET_TEXT_BYTES; i++) {
@@ -146,6 +167,9 @@ const char *bucket_settings_check(const struct bucket_settings *settings)
     bool is_address = host[0] == '[' || strspn(host, DIGITS ".:") == url.authority.size_bytes;
     if (settings->style == BUCKET_STYLE_VIRTUAL_HOST && is_address)
         return "the virtual-host style needs a host name; use the path style with an IP address";
+    if (settings->style == BUCKET_STYLE_VIRTUAL_HOST &&
+        strspn((const char *)url.name.base, LOWER_CASE DIGITS ".-_") != url.name.size_bytes)
+        return "this bucket's name cannot be a part of a host name; use the path style";
     if (settings->region[0] == 0 || !has_only(settings->region, ALPHANUMERIC "-_."))
         return "the region must be a name such as us-east-1";
     if (settings->credentials_file[0] != '/')

@@ -38,6 +38,13 @@ struct bucket_url {
 /* These two return NULL, or a sentence that says what is wrong and repeats none of the input. */
 const char *bucket_url_parse(const char *text, struct bucket_url *out);
 const char *bucket_settings_check(const struct bucket_settings *settings);
+/* Returns true if the name follows Amazon's rules. Formats before 22 allow no other. */
+bool bucket_url_has_plain_name(const struct bucket_url *url);
+
+#define BUCKET_DAY_SECONDS UINT64_C(86400)
+#define BUCKET_RULES_TEXT  "A lifecycle rule of the bucket"
+/* Describes the earlier of the two rules, beginning with that text. Without one, `out` is empty. */
+void bucket_rules_text(uint64_t expiry_days, uint64_t archive_days, char out[BUCKET_REASON_BYTES]);
 
 void bucket_settings_encode(struct writer *out, const struct bucket_settings *settings);
 /* INVALID also if bucket_settings_check() fails. */
@@ -83,7 +90,8 @@ MUST_USE enum status bucket_outcome_decode(struct bytes in, struct bucket_outcom
 /* An operator's calls to a storage node. Each response is a bucket_outcome. */
 enum bucket_method {
     /* Takes settings, and writes, reads, lists and deletes an object with them. NO_MARKER and
-     * OTHER_GENERATION mean that all of this works, and that the prefix can be claimed. */
+     * OTHER_GENERATION mean that all of this works, and that the prefix can be claimed. After
+     * a success, the reason may be a warning from bucket_rules_text(). */
     BUCKET_PROBE = 0x0240,
     BUCKET_CLAIM = 0x0241, /* does the same, and then writes the owner marker */
     BUCKET_STATE = 0x0242, /* takes nothing, and tells how the cluster's bucket works now */

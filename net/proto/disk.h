@@ -17,12 +17,15 @@
 #define DISK_SCRUB  0x0141
 #define DISK_LACKS  0x0142
 
-#define DISK_REQUEST_BYTES   64u    /* no request is larger */
-#define DISK_PULL_ITEM_BYTES 12u    /* without its part of the blocks */
-#define DISK_PULL_BYTES_MAX  MIB(1) /* that may be asked for; one block may be larger */
-#define DISK_PULL_RATE_MIN   MIB(1)
-#define DISK_STATE_BYTES     256u /* at most */
-#define DISK_LACKS_MAX       64u
+#define DISK_REQUEST_BYTES   64u /* no request is larger */
+#define DISK_PULL_ITEM_BYTES 12u /* without its part of the blocks */
+/* From format 22 on, a pull gets this status if the node has only the locator of the segment. */
+#define DISK_PULL_ONLY_COLD STATUS_EXPIRED
+
+#define DISK_PULL_BYTES_MAX MIB(1) /* that may be asked for; one block may be larger */
+#define DISK_PULL_RATE_MIN  MIB(1)
+#define DISK_STATE_BYTES    256u /* at most */
+#define DISK_LACKS_MAX      64u
 
 struct disk_pull {
     struct storage_read_request read;

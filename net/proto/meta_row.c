@@ -190,6 +190,8 @@ static const struct field segment_fields[] = {
     { "damaged_end", FIELD_U32, AT(segment.damaged_end), 0, 20 },
     { "restored_replicas", FIELD_U8, AT(segment.restored_replicas), (1u << REPLICAS_MAX) - 1, 20 },
     { "restored_for", FIELD_U64, AT(segment.restored_for), 0, 20 },
+    { "read_ms", FIELD_U64, AT(segment.read_ms), 0, 22 },
+    { "damaged_object", FIELD_U32, AT(segment.damaged_object), 0, 22 },
 };
 static_assert(REPLICAS_MAX == 3, "the three fields above");
 

@@ -314,6 +314,8 @@ struct meta_segment {
     uint32_t damaged_first, damaged_end; /* The upload lacks some of these blocks; 0: none. */
     uint8_t restored_replicas; /* as bits: those that have all blocks on their disks again */
     uint64_t restored_for;     /* the cluster's detach_index for which those bits count */
+    uint64_t read_ms;          /* when the last intact full read of the upload began, or 0 */
+    uint32_t damaged_object;   /* the first one that is damaged; see upload_object_text() */
 };
 #define META_LOST_ALL UINT64_MAX
 

@@ -2,6 +2,8 @@
  * sent as they lie in memory: little endian, and without padding. */
 #pragma once
 
+#include <assert.h>
+
 #include "base/base.h"
 
 #define UPLOAD_INDEX_BYTES_MAX MIB(16)
@@ -25,6 +27,15 @@ static inline bool upload_is_valid(const struct upload *upload)
            upload->first < upload->length && upload->index_bytes != 0 &&
            upload->index_bytes <= UPLOAD_INDEX_BYTES_MAX && upload->size_bytes < UINT64_C(1) << 40;
 }
+
+/* The values of a segment's `damaged_object`. 0 means that the object is not known. */
+#define UPLOAD_OBJECT_INDEX      1u
+#define UPLOAD_OBJECT_DATA       2u /* plus the object's number */
+#define UPLOAD_OBJECT_TEXT_BYTES 48u
+
+/* Writes a pattern that matches the object's key (storage/cold/core/cold_layout.h). */
+void upload_object_text(
+    const struct upload *upload, uint32_t object, char out[UPLOAD_OBJECT_TEXT_BYTES]);
 
 /* The keys of an upload's objects contain these values. They suffice to decide whether the objects
  * are still needed, even when the segment's row is gone. */

@@ -11,6 +11,8 @@
 #define BACKOFF_DOUBLINGS 14u /* about four hours */
 #define RATE_SAMPLE_MS    5000u
 #define RATE_SAMPLES      12u
+#define TAKEOVER_RATE     KIB(4) /* bytes a millisecond that the first replica should reach */
+#define NODES_APART_MS    1000u  /* The nodes see a change of the settings at different times. */
 
 /* ---- what the duties share ------------------------------------------------------------------- */
 
@@ -57,6 +59,19 @@ uint32_t cold_rank(const struct cold *cold, const struct segment *segment)
         rank += live_place(cold, node) < cold->live_count;
     }
     return REPLICAS_MAX;
+}
+
+uint64_t cold_turn_ms(const struct cold *cold, const struct segment *segment)
+{
+    uint64_t transfer_ms =
+        cold->store->cold.is_short ? 0 : segment_local_bytes(segment) / TAKEOVER_RATE;
+
+    return cold_rank(cold, segment) * (2 * cold->config->bucket_check_ms + transfer_ms);
+}
+
+bool cold_is_failing(const struct cold *cold)
+{
+    return cold->link.failing_ms != 0;
 }
 
 struct upload_name cold_name(const struct segment *segment, const struct upload *upload)
@@ -142,10 +157,24 @@ static void sample_write_rate(struct cold *cold)
     cold->sampled_bytes = bytes;
 }
 
-static void update_trust(struct cold *cold)
+static uint64_t time_of(const struct cold *cold)
 {
-    cold->store->trusts_bucket = cold->settings.generation != 0 && cold->detach_index == 0 &&
-                                 cold->link.owner.fault == BUCKET_FAULT_NONE;
+    return cold->meta == NULL ? 0 : storage_meta_client_time_ms(cold->meta);
+}
+
+static void update_policy(struct cold *cold)
+{
+    struct cold_policy *policy = &cold->store->cold;
+    uint64_t time_ms = time_of(cold);
+
+    policy->trusts_bucket = cold->settings.generation != 0 && cold->detach_index == 0 &&
+                            cold->link.owner.fault == BUCKET_FAULT_NONE;
+    policy->time_ms = time_ms;
+    policy->keep_local_ms = cold->settings.keep_local_ms;
+    if (time_ms != 0) /* The time can be set back. */
+        cold->changed_ms = u64_min(cold->changed_ms, time_ms);
+    policy->read_since_ms = u64_max(time_ms - u64_min(time_ms, cold->config->bucket_proof_ms),
+        cold->changed_ms - u64_min(cold->changed_ms, NODES_APART_MS));
 }
 
 static void on_tick(struct env_timer *timer)
@@ -157,7 +186,7 @@ static void on_tick(struct env_timer *timer)
     cold->highest_index =
         u64_max(cold->highest_index, meta_client_watch_index(witness_of(cold)->meta));
     sample_write_rate(cold);
-    update_trust(cold);
+    update_policy(cold);
     cold_link_tick(cold);
     cold_cache_expire(cold->cache);
     cold_drop_tick(cold);
@@ -205,6 +234,7 @@ void cold_on_row(struct cold *cold, const struct meta_row *row)
     if (bucket_settings_decode(row->cluster.bucket, &cold->settings) != STATUS_OK)
         cold->settings.generation = 0;
     if (hash != cold->settings_hash && cold->settings.generation != 0) {
+        cold->changed_ms = cold->settings_hash != 0 ? time_of(cold) : 0;
         if (cold->settings_hash != 0)
             cold_audit_suspect(
                 cold, url_hash != checksum_xxh3(bytes_from_text(cold->settings.url)) ||
@@ -212,9 +242,9 @@ void cold_on_row(struct cold *cold, const struct meta_row *row)
         cold->settings_hash = hash;
         s3_client_configure(cold->link.s3, &cold->settings);
         memset(cold->link.failures, 0, sizeof(cold->link.failures));
-        cold->link.marker_ms = 0;
+        cold->link.marker_ms = cold->link.rules_ms = cold->link.announced_until_ms = 0;
     }
-    update_trust(cold);
+    update_policy(cold);
     begin_ticks(cold);
 }
 
@@ -235,8 +265,8 @@ static void count_segment(
     out->bucket_uploaded_bytes += share_bytes;
     out->bucket_dropped_bytes += segment_has_all(segment) ? 0 : share_bytes;
     out->bucket_absent_bytes += stored_bytes - local_bytes;
-    out->bucket_cached_bytes +=
-        segment_store_cold_is_droppable(cold->store, segment) ? local_bytes : 0;
+    if (!cold_is_failing(cold) && segment_store_cold_is_droppable(cold->store, segment))
+        out->bucket_cached_bytes += local_bytes;
     out->bucket_damaged += state->damaged_end != 0 && !segment_accepts_damage(segment);
 }
 
@@ -259,7 +289,10 @@ void cold_metrics(const struct cold *cold, struct storage_metrics *out)
         if (!segment->is_deleted && cold_rank(cold, segment) < REPLICAS_MAX)
             count_segment(cold, segment, out);
     }
-    if (cold->link.failing_ms != 0)
+    const struct s3_rules rules = cold_link_rules(cold);
+    out->bucket_expiry_s = rules.expiry_days * BUCKET_DAY_SECONDS;
+    out->bucket_archive_s = rules.archive_days * BUCKET_DAY_SECONDS;
+    if (cold_is_failing(cold))
         out->bucket_failing_s = 1 + (env_now_ms(cold->env) - cold->link.failing_ms) / 1000;
     if (cold->write_rate != 0 && space_bytes != UINT64_MAX)
         out->bucket_space_left_s = 1 + (space_bytes + out->bucket_cached_bytes) / cold->write_rate;

@@ -7,7 +7,8 @@
  *   cold_sweep.c    one node deletes obsolete objects
  *
  * Invariants:
- *  1. A replica drops blocks only after the upload is committed and its locator is durable.
+ *  1. A replica drops blocks only after the upload is committed, its locator is durable, and
+ *     segment_store_cold_judge() has its proof that the objects are intact.
  *  2. Objects never change, and a missing row alone deletes nothing.
  *  3. No answer of the bucket makes a reader skip a block, until an operator accepts that loss. */
 #pragma once
@@ -24,8 +25,9 @@ struct cold *cold_create(struct segment_store *store, const struct storage_confi
 void cold_on_row(struct cold *cold, const struct meta_row *row);
 /* Precondition: the store serves. */
 void cold_start(struct cold *cold, struct storage_meta_client *meta, struct rpc_server *server);
-/* Checks the objects of this node's segments now, as the weekly audit does. */
+/* Reads all objects of this node's segments, except those that another replica reads first. */
 void cold_audit_all(struct cold *cold);
+bool cold_is_failing(const struct cold *cold);
 void cold_metrics(const struct cold *cold, struct storage_metrics *out);
 void cold_close(struct cold *cold, void (*closed)(void *context), void *context);
 /* Precondition: it is closed, and so are the store, the server and the metadata client. */

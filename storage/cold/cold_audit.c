@@ -99,6 +99,29 @@ static void on_reported(struct meta_client_call *call)
         postpone(task);
 }
 
+static void note_result(
+    struct cold *cold, struct segment *segment, const struct cold_verify *verify)
+{
+    struct segment_cold_plan *plan = &segment->cold.plan;
+
+    /* An archived object that can be read is only restored for some days. */
+    plan->is_suspect = verify->damaged_end != 0 || verify->is_archived;
+    plan->checked_ms = plan->is_suspect ? 0 : env_now_ms(cold->env);
+    if (verify->depth == COLD_DEPTH_ALL) {
+        plan->read_ms = plan->is_suspect ? 0 : verify->began_ms;
+        plan->proof_ms = 0;
+    }
+    if (plan->is_suspect)
+        cold_back_off(cold, segment);
+    else
+        plan->failure_count = 0;
+    if (verify->depth == COLD_DEPTH_SAMPLE)
+        LOG_EVENT(cold->env, LOG_INFO, "upload.sampled",
+            "shard=%llu seq=%u read_bytes=%llu of_bytes=%llu",
+            (unsigned long long)verify->name.shard, verify->name.seq,
+            (unsigned long long)verify->read_bytes, (unsigned long long)verify->upload.size_bytes);
+}
+
 static void on_verified(struct cold_verify *verify)
 {
     struct cold_audit *audit = audit_of(&verify->task);
@@ -109,31 +132,33 @@ static void on_verified(struct cold_verify *verify)
     struct segment_cold *state = &segment->cold;
     bool is_news =
         verify->damaged_first != state->damaged_first || verify->damaged_end != state->damaged_end;
-    state->plan.is_suspect = verify->damaged_end != 0;
-    state->plan.checked_ms = verify->damaged_end == 0 ? env_now_ms(cold->env) : 0;
-    if (verify->damaged_end != 0)
-        cold_back_off(cold, segment);
-    else
-        state->plan.failure_count = 0;
+    bool is_read = verify->depth == COLD_DEPTH_ALL && verify->damaged_end == 0;
+    uint64_t read_ms = cold_storable_ms(cold, is_read ? verify->began_ms : 0);
+    note_result(cold, segment, verify);
     /* A listing of damaged objects must not become the expected one. A metadata recovery keeps the
      * listing but forgets the damage, so later audits would see no difference. */
     if (verify->damaged_end != 0)
         verify->upload.listing_sum = state->upload.listing_sum;
     if (verify->depth != COLD_DEPTH_ALL ||
-        (!is_news && verify->upload.listing_sum == state->upload.listing_sum)) {
+        (!is_news && read_ms == 0 && verify->upload.listing_sum == state->upload.listing_sum)) {
         finish(&verify->task);
         return;
     }
+    char object[UPLOAD_OBJECT_TEXT_BYTES];
+    upload_object_text(&verify->upload, verify->damaged_object, object);
     if (is_news && verify->damaged_end != 0)
-        LOG_EVENT(cold->env, LOG_WARN, "upload.damaged", "shard=%llu seq=%u first=%u end=%u",
-            (unsigned long long)verify->name.shard, verify->name.seq, verify->damaged_first,
-            verify->damaged_end);
+        LOG_EVENT(cold->env, LOG_WARN, "upload.damaged",
+            "shard=%llu seq=%u first=%u end=%u object=%s", (unsigned long long)verify->name.shard,
+            verify->name.seq, verify->damaged_first, verify->damaged_end, object);
     audit->report.command = (struct meta_command){ .type = META_SEGMENT_AUDITED,
         .row = { .table = META_TABLE_SEGMENT,
             .segment = { .id = segment->id,
                 .upload = verify->upload,
                 .damaged_first = verify->damaged_first,
-                .damaged_end = verify->damaged_end } } };
+                .damaged_end = verify->damaged_end,
+                .damaged_object =
+                    cold->store->format >= FORMAT_CUSTODY ? verify->damaged_object : 0,
+                .read_ms = read_ms } } };
     cold_command(cold, &audit->report, on_reported);
 }
 
@@ -189,11 +214,23 @@ static void schedule(const struct cold *cold, struct segment *segment, uint64_t 
         state->plan.audit = (uint8_t)depth;
 }
 
+/* Ends an operator's request that another replica's read has fulfilled. */
+static void share_read(struct segment_cold *state)
+{
+    struct segment_cold_plan *plan = &state->plan;
+
+    if (plan->request != REQUEST_DUE || plan->requested_ms == 0 ||
+        state->read_ms < plan->requested_ms || plan->is_suspect)
+        return;
+    plan->request = REQUEST_DONE;
+    plan->audit = COLD_DEPTH_NONE;
+}
+
 void cold_audit_tick(struct cold *cold)
 {
     uint64_t time_ms = storage_meta_client_time_ms(cold->meta), now_ms = env_now_ms(cold->env);
+    struct segment *known = NULL, *shared = NULL;
     const struct cold_audit *audit;
-    struct segment *known = NULL;
     uint32_t count;
 
     if (cold->settings.generation == 0 || !cold_is_current(cold))
@@ -205,19 +242,35 @@ void cold_audit_tick(struct cold *cold)
 
         if (segment->cold.upload.id == 0 || segment->is_deleted)
             continue;
+        share_read(&segment->cold);
         schedule(cold, segment, time_ms);
         if (plan->audit == COLD_DEPTH_NONE || plan->is_busy || now_ms < plan->next_ms)
             continue;
         if (segment->cold.damaged_end != 0 && plan->request != REQUEST_DUE)
             known = known == NULL || plan->next_ms < known->cold.plan.next_ms ? segment : known;
+        else if (plan->request == REQUEST_DUE && segment_is_dropped(segment) &&
+                 cold_rank(cold, segment) > 0)
+            shared = segment;
         else if (count < AUDITS_MAX + (segment_is_dropped(segment) ? 0 : DROP_AUDITS_MAX))
             begin(cold, segment);
         count += plan->is_busy;
     }
-    /* Checks of known damage repeat without end, so they must not hold up the others. */
-    if (known != NULL && count == 0)
+    /* A scrub takes the node's own segments first, because the other replicas may read the rest.
+     * Checks of known damage repeat without end, so they must not hold up the others. */
+    if (shared != NULL && count < AUDITS_MAX)
+        begin(cold, shared);
+    else if (known != NULL && count == 0)
         begin(cold, known);
     cold->audited_ms = time_ms;
+}
+
+void cold_audit_doubt(struct cold *cold, const struct upload_name *name)
+{
+    struct segment *segment = cold_segment(cold, name);
+
+    if (segment != NULL && segment->cold.upload.id == name->id && segment->cold.damaged_end == 0 &&
+        !segment->cold.plan.is_busy)
+        segment->cold.plan.audit = COLD_DEPTH_ALL;
 }
 
 void cold_audit_suspect(struct cold *cold, bool is_moved)
@@ -247,9 +300,10 @@ static bool has_upload(const struct segment *segment)
     return segment != NULL && segment->cold.upload.id != 0 && !segment->is_deleted;
 }
 
-static void request_audit(struct segment_cold_plan *plan)
+static void request_audit(const struct cold *cold, struct segment_cold_plan *plan)
 {
-    plan->audit = (uint8_t)u32_max(plan->audit, COLD_DEPTH_SAMPLE);
+    plan->audit = COLD_DEPTH_ALL;
+    plan->requested_ms = cold->meta == NULL ? 0 : storage_meta_client_time_ms(cold->meta);
     plan->next_ms = plan->failure_count = 0;
     plan->request = REQUEST_DUE;
 }
@@ -259,7 +313,7 @@ void cold_audit_all(struct cold *cold)
     COLD_FOR_SEGMENTS(cold, segment)
     {
         if (has_upload(segment))
-            request_audit(&segment->cold.plan);
+            request_audit(cold, &segment->cold.plan);
     }
 }
 
@@ -272,13 +326,14 @@ static bool has_damaged_blocks(const struct segment *segment)
            segment_first_bad(segment, state->damaged_first) >= state->damaged_end;
 }
 
-static void visit(struct segment *segment, bool starts, struct upload_audit *out)
+static void visit(
+    const struct cold *cold, struct segment *segment, bool starts, struct upload_audit *out)
 {
     if (!has_upload(segment))
         return;
     struct segment_cold_plan *plan = &segment->cold.plan;
     if (starts)
-        request_audit(plan);
+        request_audit(cold, plan);
     out->upload_count++;
     out->pending_count += plan->request == REQUEST_DUE || plan->request == REQUEST_RUNNING;
     out->checked_count += plan->request == REQUEST_DONE;
@@ -304,11 +359,11 @@ static void on_request(struct rpc_request *request, void *context)
     if (asked.shard != 0) {
         const struct segment_id id = { { asked.shard }, asked.epoch, (uint32_t)asked.seq };
 
-        visit(segment_table_find(&cold->store->table, id), asked.starts != 0, &audit);
+        visit(cold, segment_table_find(&cold->store->table, id), asked.starts != 0, &audit);
     } else {
         COLD_FOR_SEGMENTS(cold, segment)
         {
-            visit(segment, asked.starts != 0, &audit);
+            visit(cold, segment, asked.starts != 0, &audit);
         }
     }
     rpc_request_answer(request, STATUS_OK, bytes_make(&audit, sizeof(audit)));

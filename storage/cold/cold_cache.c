@@ -29,6 +29,7 @@ struct download {
     struct cold_cache *cache;
     struct s3_call call;
     struct upload upload;
+    struct upload_name name;
     struct cold_entry *entries[COLD_CACHE_RUN_MAX];
     uint32_t count;
 };
@@ -126,6 +127,9 @@ static void on_download(struct s3_call *call)
     struct cold_cache *cache = download->cache;
     bool is_open = cold_link_note(cache->cold, call);
 
+    if (is_open && call->status == STATUS_UNAVAILABLE &&
+        call->outcome.fault != BUCKET_FAULT_THROTTLED)
+        cold_audit_doubt(cache->cold, &download->name);
     for (uint32_t i = 0; i < download->count; i++)
         settle(download, download->entries[i]);
     cache->loading_bytes -= call->size_bytes;
@@ -147,7 +151,11 @@ static void download_start(struct cold_cache *cache, const struct segment *segme
     struct download *download = (struct download *)mem_alloc(cache->mem, sizeof(*download));
     download->cache = cache;
     download->upload = segment->cold.upload;
-    download->call = (struct s3_call){ .method = S3_GET, .position = chunks[0].position };
+    download->name = cold_name(segment, &download->upload);
+    /* A read of a damaged upload fails fast, so that its reader can skip what was given up. */
+    download->call = (struct s3_call){ .method = S3_GET,
+        .position = chunks[0].position,
+        .attempts_max = segment->cold.damaged_end != 0 ? 3 : 0 };
     while (download->count < count && download->call.size_bytes < quarter_bytes(cache) / 4) {
         struct cold_entry *entry = (struct cold_entry *)mem_alloc(cache->mem, sizeof(*entry));
 
@@ -162,8 +170,8 @@ static void download_start(struct cold_cache *cache, const struct segment *segme
     cache->loading_bytes += download->call.size_bytes;
     cache->download_count++;
     cold_layout_key(cache->cold->cluster,
-        (struct cold_key){ cold_name(segment, &download->upload),
-            number == COLD_CACHE_INDEX ? COLD_INDEX : COLD_DATA, chunks[0].object },
+        (struct cold_key){
+            download->name, number == COLD_CACHE_INDEX ? COLD_INDEX : COLD_DATA, chunks[0].object },
         download->call.key);
     cold_link_submit(cache->cold, &download->call, on_download);
 }

@@ -1,12 +1,11 @@
-/* Decides which uploaded segments keep their local blocks. Blocks are dropped after keep-local, or
- * earlier and oldest first when the disk is short of space. If that is not enough, the node asks
- * the shards' owners to release more. A detach brings all blocks back. */
+/* Drops the local blocks of uploaded segments, where segment_store_cold_judge() allows it: after
+ * keep-local, or earlier and oldest first when the disk is short of space. If that is not enough,
+ * the node asks the shards' owners to release more. A detach brings all blocks back. */
 #include "storage/cold/cold_private.h"
 
 #define SHORT_PERCENT  40u /* With less free space, blocks are dropped before keep-local. */
-#define URGENT_PERCENT 25u /* With less, a drop does not wait for the end of an outage. */
+#define URGENT_PERCENT 25u /* With less, a drop does not wait for another replica's read. */
 #define OPEN_PARTS     8u  /* Open segments may take this part of the disk, and held ones too. */
-#define CHECK_VALID_MS 10000u
 #define OLDEST_MAX     16u /* early drops in one tick */
 
 struct survey {
@@ -16,19 +15,26 @@ struct survey {
     struct segment *oldest[OLDEST_MAX]; /* of those that could be dropped */
 };
 
-static void drop_after_check(
-    struct cold *cold, const struct survey *survey, struct segment *segment)
+/* Drops the blocks, or asks for the proof that is missing. Returns false if they are to stay. */
+static bool try_drop(struct cold *cold, struct segment *segment, bool is_evicted)
 {
     struct segment_cold_plan *plan = &segment->cold.plan;
-    bool is_checked = plan->checked_ms != 0 && !plan->is_busy &&
-                      env_now_ms(cold->env) < plan->checked_ms + CHECK_VALID_MS;
-    bool is_urgent = survey->free_bytes < survey->capacity_bytes / 100 * URGENT_PERCENT &&
-                     cold->link.failures[S3_LIST].fault != BUCKET_FAULT_NONE;
+    enum cold_verdict verdict = segment_store_cold_judge(cold->store, segment, is_evicted);
+    uint64_t now_ms = env_now_ms(cold->env);
 
-    if (!plan->is_suspect && (is_checked || is_urgent))
+    if (verdict == COLD_MAY_GO)
         segment_store_cold_drop(cold->store, segment);
-    else if (!plan->is_busy)
+    if (verdict == COLD_NEEDS_LISTING && !plan->is_busy)
         plan->audit = (uint8_t)u32_max(plan->audit, COLD_DEPTH_LISTING);
+    if (verdict != COLD_NEEDS_READ || plan->is_busy)
+        return verdict != COLD_KEEP;
+    if (plan->proof_ms == 0)
+        plan->proof_ms = now_ms;
+    /* One read serves all replicas, if the row can store its time. */
+    if (now_ms >= plan->proof_ms + cold_turn_ms(cold, segment) || cold->is_urgent ||
+        segment_store_cold_is_empty(segment) || cold_storable_ms(cold, now_ms) == 0)
+        plan->audit = COLD_DEPTH_ALL;
+    return true;
 }
 
 static void note_oldest(struct survey *survey, struct segment *segment)
@@ -46,9 +52,6 @@ static void note_oldest(struct survey *survey, struct segment *segment)
 
 static void look_at(struct cold *cold, struct survey *survey, struct segment *segment)
 {
-    uint64_t time_ms = storage_meta_client_time_ms(cold->meta);
-    uint64_t age_ms = time_ms - u64_min(time_ms, segment->cold.upload.last_time_ms);
-
     if (segment->sealed_length == SEGMENT_OPEN) {
         survey->open_bytes += segment_local_bytes(segment);
         survey->open_count++;
@@ -57,11 +60,7 @@ static void look_at(struct cold *cold, struct survey *survey, struct segment *se
     }
     if (segment_is_dropped(segment) || !segment_store_cold_is_droppable(cold->store, segment))
         return;
-    if (segment->first == segment->durable) /* A new replica gets only the locator. */
-        segment_store_cold_drop(cold->store, segment);
-    else if (age_ms >= cold->settings.keep_local_ms || !segment_has_all(segment))
-        drop_after_check(cold, survey, segment);
-    else
+    if (!try_drop(cold, segment, false) && !segment_store_cold_is_empty(segment))
         note_oldest(survey, segment);
 }
 
@@ -73,7 +72,7 @@ static void drop_oldest(struct cold *cold, const struct survey *survey)
         i < survey->oldest_count && free_bytes < survey->capacity_bytes / 100 * SHORT_PERCENT;
         i++) {
         free_bytes += segment_local_bytes(survey->oldest[i]);
-        drop_after_check(cold, survey, survey->oldest[i]);
+        (void)try_drop(cold, survey->oldest[i], true);
     }
 }
 
@@ -82,8 +81,9 @@ static void press_owners(struct cold *cold, const struct survey *survey)
     uint64_t limit_bytes = survey->capacity_bytes / OPEN_PARTS;
     bool wants_open = survey->open_count > 0 && survey->open_bytes > limit_bytes;
     /* An instance reaches its default storage limit before the disk is short of space. */
-    bool wants_held = survey->held_bytes > limit_bytes ||
-                      (cold->is_short && survey->oldest_count == 0 && survey->held_bytes > 0);
+    bool wants_held =
+        survey->held_bytes > limit_bytes ||
+        (cold->store->cold.is_short && survey->oldest_count == 0 && survey->held_bytes > 0);
 
     if (!wants_open && !wants_held)
         return;
@@ -137,7 +137,8 @@ void cold_drop_tick(struct cold *cold)
     survey.capacity_bytes = store->volumes.set.bytes + store->volumes.space_bytes;
     if (segment_store_is_nearly_full(store)) /* Its index may be the limit. */
         survey.free_bytes = 0;
-    cold->is_short = survey.free_bytes < survey.capacity_bytes / 100 * SHORT_PERCENT;
+    store->cold.is_short = survey.free_bytes < survey.capacity_bytes / 100 * SHORT_PERCENT;
+    cold->is_urgent = survey.free_bytes < survey.capacity_bytes / 100 * URGENT_PERCENT;
     cold->has_uploads = false;
     COLD_FOR_SEGMENTS(cold, segment)
     {
@@ -148,7 +149,7 @@ void cold_drop_tick(struct cold *cold)
             (void)segment_store_cold_record(store, segment);
             reconcile(cold, segment);
         }
-        if (store->trusts_bucket)
+        if (store->cold.trusts_bucket)
             look_at(cold, &survey, segment);
     }
     drop_oldest(cold, &survey);

@@ -2,7 +2,8 @@
  * tell whether the bucket works and whether it is still this cluster's. */
 #include "storage/cold/cold_private.h"
 
-#define FAILURE_CHECKS 8u /* A failure that is not repeated counts for so many checks. */
+#define FAILURE_CHECKS 8u  /* A failure that is not repeated counts for so many checks. */
+#define RULES_CHECKS   40u /* The lifecycle rules are read once in so many checks. */
 
 void cold_link_submit(struct cold *cold, struct s3_call *call, void (*done)(struct s3_call *call))
 {
@@ -28,7 +29,21 @@ bool cold_link_note(struct cold *cold, const struct s3_call *call)
         link->failed_ms[call->method] = env_now_ms(cold->env);
         link->marker_ms = u64_min(link->marker_ms, env_now_ms(cold->env) + COLD_RETRY_MS);
     }
+    if (call->rules.expiry_days != 0 && !call->is_lifecycle) {
+        link->announced_days = call->rules.expiry_days;
+        link->announced_until_ms =
+            env_now_ms(cold->env) + RULES_CHECKS * cold->config->bucket_check_ms;
+    }
     return true;
+}
+
+struct s3_rules cold_link_rules(const struct cold *cold)
+{
+    struct s3_rules rules = cold->link.rules;
+
+    if (rules.expiry_days == 0 && env_now_ms(cold->env) < cold->link.announced_until_ms)
+        rules.expiry_days = cold->link.announced_days;
+    return cold->settings.generation != 0 ? rules : (struct s3_rules){ 0 };
 }
 
 const struct bucket_outcome *cold_link_outcome(const struct cold *cold)
@@ -58,6 +73,8 @@ static void on_task_call(struct s3_call *call)
     if (!task->is_wanted(task)) {
         task->abort(task);
     } else if (call->status == STATUS_UNAVAILABLE) {
+        if (task->on_failure != NULL && task->on_failure(task))
+            return;
         task->failure_count++;
         task->retry_ms = env_now_ms(task->cold->env) + COLD_RETRY_MS;
         DL_APPEND(task->cold->link.paused, task);
@@ -109,6 +126,28 @@ static void on_marker(struct s3_call *call)
         link->marker_ms = u64_min(link->marker_ms, env_now_ms(cold->env) + COLD_RETRY_MS);
 }
 
+/* A failure says nothing about the bucket's health, because the key may lack this permission. */
+static void on_rules(struct s3_call *call)
+{
+    struct cold_link *link = CONTAINER_OF(call, struct cold_link, lifecycle);
+
+    link->is_reading_rules = false;
+    if (call->status == STATUS_OK)
+        link->rules = call->rules;
+}
+
+static void read_rules(struct cold *cold)
+{
+    struct cold_link *link = &cold->link;
+
+    if (!cold_owns_bucket(cold) || link->is_reading_rules || env_now_ms(cold->env) < link->rules_ms)
+        return;
+    link->is_reading_rules = true;
+    link->rules_ms = env_now_ms(cold->env) + RULES_CHECKS * cold->config->bucket_check_ms;
+    link->lifecycle = (struct s3_call){ .method = S3_GET, .is_lifecycle = true };
+    cold_link_submit(cold, &link->lifecycle, on_rules);
+}
+
 static void log_changes(struct cold *cold)
 {
     const struct bucket_outcome *outcome = cold_link_outcome(cold);
@@ -140,6 +179,7 @@ void cold_link_tick(struct cold *cold)
     }
     log_changes(cold);
     resume_tasks(cold);
+    read_rules(cold);
     if (cold->settings.generation == 0 || link->marker_generation != 0 || now_ms < link->marker_ms)
         return;
     link->marker_generation = cold->settings.generation;

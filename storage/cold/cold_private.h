@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "net/proto/format.h"
 #include "storage/cold/cold.h"
 #include "storage/cold/core/cold_layout.h"
 #include "storage/s3/s3_client.h"
@@ -29,7 +30,9 @@ struct cold_task {
     struct s3_call call;                       /* in, but for its timeout and callback */
     bool (*is_wanted)(struct cold_task *task); /* in */
     void (*abort)(struct cold_task *task);     /* in: called instead of `done` if it is not */
-    uint32_t failure_count;                    /* out */
+    /* in, or NULL: sees a failure first. Returns true if it has continued the task itself. */
+    bool (*on_failure)(struct cold_task *task);
+    uint32_t failure_count; /* out */
 
     /* private */
     void (*done)(struct cold_task *task);
@@ -50,6 +53,12 @@ struct cold_link {
     enum bucket_fault logged;
     uint64_t failing_ms; /* since when; 0: the bucket works */
     struct cold_task *paused;
+    struct s3_call lifecycle;
+    bool is_reading_rules;
+    uint64_t rules_ms;           /* when they are read next */
+    struct s3_rules rules;       /* of the bucket's lifecycle configuration */
+    uint32_t announced_days;     /* of an expiry that a response about an object has announced */
+    uint64_t announced_until_ms; /* until when that counts */
 };
 
 void cold_link_tick(struct cold *cold);
@@ -58,6 +67,7 @@ void cold_link_submit(struct cold *cold, struct s3_call *call, void (*done)(stru
 bool cold_link_note(struct cold *cold, const struct s3_call *call);
 void cold_link_run(struct cold_task *task, void (*done)(struct cold_task *task));
 const struct bucket_outcome *cold_link_outcome(const struct cold *cold);
+struct s3_rules cold_link_rules(const struct cold *cold);
 
 /* ---- cold_verify.c: checks the objects of an upload ------------------------------------------ */
 
@@ -71,13 +81,21 @@ struct cold_verify {
     enum cold_depth depth;                    /* in and out */
     void (*done)(struct cold_verify *verify); /* in */
     uint32_t damaged_first, damaged_end;      /* out */
+    uint32_t damaged_object;                  /* out: see upload_object_text() */
+    bool is_archived;                         /* out: an object is in a class for archives */
+    uint64_t began_ms;                        /* out: cluster time */
+    uint64_t read_bytes;                      /* out: of the data objects */
     struct cold_chunk *chunks;                /* out: the caller frees it, also after an abort */
 
     /* private */
     uint32_t listing_sum;
     uint32_t first, end; /* the chunks of the object that is being read */
+    struct cold_key key; /* of that object */
+    uint32_t size_bytes;
+    uint32_t strike_count; /* its failures, each followed by a good read of another object */
 };
 
+/* Sets the task's `on_failure`. */
 void cold_verify_start(struct cold_verify *verify);
 
 /* ---- cold.c ---------------------------------------------------------------------------------- */
@@ -95,7 +113,8 @@ struct cold {
     uint64_t highest_index; /* that the watch has reached */
     uint32_t command_count;
     bool has_uploads;    /* at the last tick */
-    bool is_short;       /* of disk space */
+    bool is_urgent;      /* The disk has very little space. */
+    uint64_t changed_ms; /* the cluster time at which this node saw the settings change */
     uint64_t audited_ms; /* the cluster time up to which audits are scheduled */
     uint64_t detached_ms;
     uint64_t sampled_ms, sampled_bytes, write_rate;
@@ -117,6 +136,13 @@ bool cold_owns_bucket(const struct cold *cold);
 /* Returns how many live replicas come before this node in looking after the segment's objects.
  * Returns REPLICAS_MAX if this node is no replica. */
 uint32_t cold_rank(const struct cold *cold, const struct segment *segment);
+/* Returns how long this node leaves a transfer of the segment to the replicas before it. */
+uint64_t cold_turn_ms(const struct cold *cold, const struct segment *segment);
+/* Returns `read_ms` if the segment's row can store it, and else 0. */
+static inline uint64_t cold_storable_ms(const struct cold *cold, uint64_t read_ms)
+{
+    return cold->store->format >= FORMAT_CUSTODY ? read_ms : 0;
+}
 struct upload_name cold_name(const struct segment *segment, const struct upload *upload);
 /* Returns NULL if the segment is not here, or is deleted. */
 struct segment *cold_segment(const struct cold *cold, const struct upload_name *name);
@@ -136,6 +162,8 @@ void cold_audit_tick(struct cold *cold);
 /* The settings have changed, so no block is dropped before its upload is checked again. With
  * `is_moved`, the uploads of dropped segments are checked too. */
 void cold_audit_suspect(struct cold *cold, bool is_moved);
+/* A download has failed. An audit finds out whether the object or the bucket is the cause. */
+void cold_audit_doubt(struct cold *cold, const struct upload_name *name);
 void cold_audit_free(struct cold *cold);
 void cold_drop_tick(struct cold *cold);
 void cold_sweep_tick(struct cold *cold);

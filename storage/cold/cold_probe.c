@@ -7,7 +7,7 @@
 #define SKEW_MS_MAX  900000 /* S3 refuses signatures beyond this, but not every server does. */
 #define RANGE_OFFSET 8u
 
-enum step { READ_MARKER, WRITE, READ, LIST, DELETE, READ_DELETED, CLAIM };
+enum step { READ_MARKER, WRITE, READ, LIST, DELETE, READ_DELETED, RULES, CLAIM };
 
 static const struct {
     enum s3_method method;
@@ -19,6 +19,7 @@ static const struct {
     [LIST] = { S3_LIST, "list objects" },
     [DELETE] = { S3_DELETE, "delete an object" },
     [READ_DELETED] = { S3_GET, "confirm a deletion" },
+    [RULES] = { S3_GET, "read the lifecycle rules" },
     [CLAIM] = { S3_PUT, "write the owner marker" },
 };
 
@@ -31,6 +32,7 @@ struct cold_probe {
     uint64_t generation, until_ms;
     char marker[COLD_MARKER_BYTES]; /* also the content of the test object */
     struct bucket_outcome outcome;
+    struct s3_rules rules;
 };
 
 static void on_call(struct s3_call *call);
@@ -77,7 +79,10 @@ static void submit(struct cold_probe *probe)
         .key = COLD_MARKER_KEY,
         .position = probe->step == READ ? RANGE_OFFSET : 0,
         .size_bytes = COLD_MARKER_BYTES,
-        .timeout_ms = probe->step == READ_MARKER ? FIRST_MS : u64_max(left_ms, FIRST_MS),
+        .is_lifecycle = probe->step == RULES,
+        .timeout_ms = probe->step == READ_MARKER || probe->step == RULES
+                          ? FIRST_MS
+                          : u64_max(left_ms, FIRST_MS),
         .done = on_call };
     if (call->method == S3_PUT)
         call->body = bytes_from_text(probe->marker);
@@ -106,6 +111,13 @@ static bool judge(struct cold_probe *probe)
     struct bucket_outcome *out = &probe->outcome;
     bool has_failed = call->status == STATUS_UNAVAILABLE;
 
+    if (call->rules.expiry_days != 0)
+        probe->rules.expiry_days = call->rules.expiry_days;
+    if (probe->step == RULES) { /* The key need not have this permission. */
+        probe->rules.archive_days = call->rules.archive_days;
+        bucket_rules_text(probe->rules.expiry_days, probe->rules.archive_days, out->reason);
+        return true;
+    }
     if (call->ahead_ms > SKEW_MS_MAX || call->ahead_ms < -SKEW_MS_MAX) {
         out->fault = BUCKET_FAULT_CLOCK;
         (void)text_format(out->reason, sizeof(out->reason),
@@ -132,7 +144,7 @@ static bool judge(struct cold_probe *probe)
 static void on_call(struct s3_call *call)
 {
     struct cold_probe *probe = CONTAINER_OF(call, struct cold_probe, call);
-    enum step last = probe->request->method == BUCKET_CLAIM ? CLAIM : READ_DELETED;
+    enum step last = probe->request->method == BUCKET_CLAIM ? CLAIM : RULES;
 
     if (probe->s3 == NULL || !judge(probe) || probe->step == last) {
         cold_probe_close(probe->cold);

@@ -122,7 +122,8 @@ static uint64_t bad_end(const struct attempt *attempt)
     uint32_t next = attempt->numbers[0];
 
     for (uint32_t i = 0; i < attempt->count; i++)
-        next += attempt->numbers[i] == next && is_in(attempt->entries[i], COLD_ENTRY_BAD);
+        next +=
+            attempt->numbers[i] == next && (i == 0 || is_in(attempt->entries[i], COLD_ENTRY_BAD));
     return next < attempt->index.count ? attempt->index.chunks[next].first
                                        : attempt->segment->cold.upload.length;
 }
@@ -133,11 +134,13 @@ static void wait_or_fail(struct attempt *attempt, const struct cold_entry *entry
     struct segment_cold *state = &attempt->segment->cold;
     struct cold_read *op = attempt->op;
 
-    if (is_in(entry, COLD_ENTRY_BAD)) {
+    bool is_damaged =
+        op->range.index >= state->damaged_first && op->range.index < state->damaged_end;
+    if (is_in(entry, COLD_ENTRY_BAD) || (is_in(entry, COLD_ENTRY_FAILED) && is_damaged)) {
         bool is_lost = segment_is_given_up(attempt->segment, op->range.index) ||
                        BUG(op->cold->env, missing_object_is_lost);
 
-        if (op->range.index < state->damaged_first || op->range.index >= state->damaged_end)
+        if (!is_damaged)
             state->plan.audit = COLD_DEPTH_ALL;
         op->bad_end = bad_end(attempt);
         finish(op, is_lost ? STATUS_CORRUPT : STATUS_UNAVAILABLE);

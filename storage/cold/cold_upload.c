@@ -9,7 +9,6 @@
 #include "storage/segments/segment_store_list.h"
 
 #define UPLOADS_MAX     6u
-#define TAKEOVER_RATE   KIB(4) /* bytes a millisecond that the first replica is expected to reach */
 #define IDLE_BLOCKS_MAX 16u
 
 struct cold_upload {
@@ -124,7 +123,9 @@ static void commit(struct cold_upload *job)
         .command = { .type = META_SEGMENT_UPLOADED,
             .generation = job->generation,
             .row = { .table = META_TABLE_SEGMENT,
-                .segment = { .id = job->read.request.segment, .upload = job->verify.upload } } }
+                .segment = { .id = job->read.request.segment,
+                    .upload = job->verify.upload,
+                    .read_ms = cold_storable_ms(job->verify.task.cold, job->verify.began_ms) } } }
     };
     cold_command(job->verify.task.cold, &job->commit, on_committed);
 }
@@ -302,12 +303,10 @@ static bool is_our_turn(const struct cold *cold, struct segment *segment, bool i
     if (!cold_upload_is_due(segment))
         return false;
     uint32_t rank = cold_rank(cold, segment);
-    if (plan->waiting_ms == 0 || (is_behind && !cold->is_short))
+    if (plan->waiting_ms == 0 || (is_behind && !cold->store->cold.is_short))
         plan->waiting_ms = now_ms;
-    uint64_t delay_ms = 2 * cold->config->bucket_check_ms +
-                        (cold->is_short ? 0 : segment_local_bytes(segment) / TAKEOVER_RATE);
     return rank < REPLICAS_MAX && !plan->is_busy && now_ms >= plan->next_ms &&
-           now_ms >= plan->waiting_ms + rank * delay_ms;
+           now_ms >= plan->waiting_ms + cold_turn_ms(cold, segment);
 }
 
 void cold_upload_tick(struct cold *cold)

@@ -34,8 +34,14 @@ struct segment_cold_plan {
     uint64_t next_ms;    /* no upload or audit begins before */
     uint64_t tell_ms;    /* no command about it is sent before */
     uint64_t checked_ms; /* when an audit last found no damage */
-    uint8_t audit;       /* enum cold_depth: the audit that is due */
-    uint8_t request;     /* how far an audit that an operator has asked for is; see cold_audit.c */
+    uint64_t proof_ms;   /* since when a drop waits for a full read; 0: it does not */
+    uint64_t alone_ms;   /* when repair last found no replica that has blocks of it */
+    /* These two are cluster times. */
+    uint64_t read_ms;      /* when this node last began a full read that found no damage */
+    uint64_t requested_ms; /* when an operator last asked for an audit */
+    uint8_t peers;         /* enum cold_peers, as of `alone_ms` */
+    uint8_t audit;         /* enum cold_depth: the audit that is due */
+    uint8_t request; /* how far an audit that an operator has asked for is; see cold_audit.c */
     uint8_t failure_count;
     bool is_busy, is_pressed;
     bool is_suspect; /* The bucket may have been replaced since the last audit began. */
@@ -46,6 +52,7 @@ struct segment_cold {
     struct upload upload;
     uint64_t trim; /* the index below which the log is trimmed */
     uint32_t damaged_first, damaged_end;
+    uint64_t read_ms;      /* as in the row */
     uint64_t restored_for; /* the detach for which the row has this replica's report */
     bool is_released;
     bool is_forgotten; /* the last row had an older upload */

@@ -27,6 +27,7 @@ struct operation {
     struct sm sm;
     struct env_timer timer;
     uint64_t deadline_ms, backoff_ms, sent_wall_ms;
+    uint32_t failure_count;
     uint64_t read_count_min;   /* The next attempt waits for this read of the credentials file. */
     uint64_t keys_version;     /* of the keyring at the last attempt */
     uint64_t rejected_version; /* of credentials that the server has rejected, or 0 */
@@ -122,7 +123,7 @@ static void operation_on_failure(struct operation *op, enum s3_verdict verdict)
         op->is_fallback_rejected |= op->uses_fallback;
         operation_require_read(op);
         operation_move(op, WAITING, 0);
-    } else if (verdict == S3_VERDICT_RETRY) {
+    } else if (verdict == S3_VERDICT_RETRY && ++op->failure_count != op->call->attempts_max) {
         uint64_t least_ms =
             fault == BUCKET_FAULT_THROTTLED ? BACKOFF_THROTTLED_MS_MIN : BACKOFF_MS_MIN;
 
@@ -274,8 +275,10 @@ void s3_client_submit(struct s3_client *client, struct s3_call *call)
     ASSERT(env->http != NULL);
     ASSERT(client->settings.url[0] != 0);
     ASSERT(client->closed == NULL);
-    ASSERT(call->method == S3_LIST || call->key[0] != 0); /* It would address the bucket itself. */
-    ASSERT(call->method != S3_GET || call->size_bytes > 0);
+    /* An empty key would address the bucket itself. */
+    ASSERT(call->method == S3_LIST || call->is_lifecycle || call->key[0] != 0);
+    ASSERT(call->method != S3_GET || call->is_lifecycle || call->size_bytes > 0);
+    call->rules = (struct s3_rules){ 0 };
     call->outcome = (struct bucket_outcome){ .fault = BUCKET_FAULT_NONE };
     call->data = BYTES_NONE;
     call->objects = NULL;

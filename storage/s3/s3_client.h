@@ -13,6 +13,12 @@ struct s3_object {
     char key[S3_KEY_BYTES];
     uint64_t size_bytes;
     uint32_t etag_crc;
+    bool is_archived; /* Its storage class needs a restore before a read. */
+};
+
+/* The days after which the server deletes or archives an object; 0: no such rule is known. */
+struct s3_rules {
+    uint32_t expiry_days, archive_days;
 };
 
 /* All keys are relative to the URL's prefix. */
@@ -24,6 +30,9 @@ struct s3_call {
     uint64_t position;        /* in, GET */
     uint32_t size_bytes;      /* in, GET: of the range; at least 1 */
     uint64_t timeout_ms;      /* in: for all attempts together */
+    uint32_t attempts_max;    /* in; 0: only the timeout limits the retries */
+    /* in, GET: reads the bucket's lifecycle rules instead of an object. A refusal means none. */
+    bool is_lifecycle;
     /* in: never called inside submit. It may free the call or submit it again. */
     void (*done)(struct s3_call *call);
 
@@ -37,6 +46,8 @@ struct s3_call {
     uint32_t object_count;
     bool has_more;    /* out, LIST: later keys may exist. Then object_count is not 0 */
     int64_t ahead_ms; /* out: how far this node's clock is ahead of the server's; 0 if unknown */
+    struct s3_rules
+        rules; /* out: for the prefix, or as the response announces them for the object */
 };
 
 struct s3_client_counts {

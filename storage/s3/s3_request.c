@@ -29,6 +29,14 @@ static void put_encoded(struct writer *out, const char *text, bool is_path)
     }
 }
 
+static void put_name(struct writer *out, struct bytes name)
+{
+    char text[BUCKET_TEXT_BYTES];
+
+    (void)text_copy(text, sizeof(text), name);
+    put_encoded(out, text, false);
+}
+
 /* Omits a header whose value is empty. */
 static void put_header(struct writer *out, const char *name, const char *value)
 {
@@ -85,9 +93,11 @@ static const char *url_build(struct s3_request *request, const struct s3_call *c
     const char *target = request->url + out.used_bytes;
     put(&out, "/");
     if (is_path_style)
-        writer_bytes(&out, url.name);
+        put_name(&out, url.name);
     if (call->method == S3_LIST) {
         put_query(&out, request, call);
+    } else if (call->is_lifecycle) {
+        put(&out, "?lifecycle=");
     } else {
         put(&out, is_path_style ? "/" : "");
         put_encoded(&out, request->prefix, true);
@@ -115,9 +125,10 @@ void s3_request_build(struct s3_request *request, const struct s3_call *call,
         .headers = request->headers,
         .ca_file = request->ca_file,
         .body = is_put ? call->body : BYTES_NONE,
-        .body_bytes_max = call->method == S3_LIST ? PAGE_BYTES_MAX : ERROR_BYTES_MAX };
+        .body_bytes_max =
+            call->method == S3_LIST || call->is_lifecycle ? PAGE_BYTES_MAX : ERROR_BYTES_MAX };
     memcpy(request->ca_file, settings->ca_file, sizeof(request->ca_file));
-    if (call->method == S3_GET) {
+    if (call->method == S3_GET && !call->is_lifecycle) {
         http->skip_bytes = call->position;
         http->body_bytes_max = u64_max(call->size_bytes, ERROR_BYTES_MAX);
         (void)text_format(range, sizeof(range), "bytes=%llu-%llu",

@@ -1,9 +1,14 @@
-/* Classifies responses. A reason consists only of numbers and of our own constant texts, because a
- * server may echo a token in any part of its response. */
+/* Classifies responses. A server may echo the session token in any part of its response, so its
+ * texts pass through quote() on their way into a reason. */
 #include "storage/s3/s3_response.h"
+
+#include <strings.h>
 
 #include "base/text.h"
 
+#define TOKEN_HEADER      "x-amz-security-token:"
+#define TOKEN_PART_BYTES  6u
+#define DAY_MS            86400000u
 #define CLOCK_SKEW_MS_MAX 900000 /* S3 refuses requests beyond 15 minutes. */
 #define USE_VIRTUAL_HOST  "the server needs the virtual-host style; set the bucket with that style"
 #define CHECK_ENCRYPTION  "the server refuses the request; check the encryption settings and the URL"
@@ -69,8 +74,6 @@ static const struct failure known_failures[] = {
     { "InvalidArgument", BUCKET_FAULT_SERVER, false, CHECK_ENCRYPTION },
     { "InvalidRequest", BUCKET_FAULT_SERVER, false, CHECK_ENCRYPTION },
     { "NotImplemented", BUCKET_FAULT_SERVER, false, CHECK_ENCRYPTION },
-    { "KMS.NotFoundException", BUCKET_FAULT_SERVER, false, CHECK_ENCRYPTION },
-    { "KMS.DisabledException", BUCKET_FAULT_SERVER, false, CHECK_ENCRYPTION },
     { "QuotaExceeded", BUCKET_FAULT_SERVER, false, ADD_SPACE },
     { "XMinioAdminBucketQuotaExceeded", BUCKET_FAULT_SERVER, false, ADD_SPACE },
     { "XMinioStorageFull", BUCKET_FAULT_SERVER, false, ADD_SPACE },
@@ -80,12 +83,14 @@ static const struct failure known_failures[] = {
 
 static struct failure failure_find(uint32_t http_code, const char *code)
 {
-    struct failure failure = { .code = "no known S3 error code", .fault = BUCKET_FAULT_SERVER };
+    struct failure failure = { .fault = BUCKET_FAULT_SERVER };
 
     for (size_t i = 0; i < ARRAY_COUNT(known_failures); i++) {
         if (strcmp(code, known_failures[i].code) == 0)
             return known_failures[i];
     }
+    if (strncasecmp(code, "kms", strlen("kms")) == 0)
+        failure.advice = CHECK_ENCRYPTION;
     if (http_code / 100 == 3)
         failure.fault = BUCKET_FAULT_REGION;
     else if (http_code == 401)
@@ -99,17 +104,53 @@ static struct failure failure_find(uint32_t http_code, const char *code)
     return failure;
 }
 
-static enum s3_verdict judge_error(uint32_t http_code, const char *code, struct s3_call *call)
+static bool has_part(const char *word, size_t word_bytes, struct bytes token)
 {
-    struct failure failure = failure_find(http_code, code);
+    for (size_t i = 0; i + TOKEN_PART_BYTES <= word_bytes; i++) {
+        for (size_t k = 0; k + TOKEN_PART_BYTES <= token.size_bytes; k++) {
+            if (memcmp(word + i, token.base + k, TOKEN_PART_BYTES) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Makes a server's text printable, and masks each word that has a part of the request's token. */
+static void quote(const struct s3_request *request, char *text)
+{
+    const char *header = strstr(request->headers, TOKEN_HEADER);
+    const char *token = header != NULL ? header + strlen(TOKEN_HEADER) : "";
+
+    for (char *at = text; *at != 0; at++) {
+        uint8_t byte = (uint8_t)*at;
+
+        *at = (char)(byte <= ' ' ? ' ' : byte > '~' || byte == '"' || byte == '\\' ? '?' : byte);
+    }
+    for (char *word = text; *word != 0; word += strspn(word, " ")) {
+        size_t word_bytes = strcspn(word, " ");
+
+        if (has_part(word, word_bytes, bytes_make(token, strcspn(token, "\n"))))
+            memset(word, '*', word_bytes);
+        word += word_bytes;
+    }
+}
+
+static enum s3_verdict judge_error(
+    const struct s3_request *request, struct s3_error *error, struct s3_call *call)
+{
+    uint32_t http_code = request->http.response.code;
+    struct failure failure = failure_find(http_code, error->code);
     bool is_skewed = call->ahead_ms > CLOCK_SKEW_MS_MAX || call->ahead_ms < -CLOCK_SKEW_MS_MAX;
 
     if (failure.fault == BUCKET_FAULT_DENIED && is_skewed) /* Not every server names the cause. */
         failure.fault = BUCKET_FAULT_CLOCK;
     call->outcome.fault = failure.fault;
-    (void)text_format(call->outcome.reason, BUCKET_REASON_BYTES, "%s (HTTP %u, %s)",
+    quote(request, error->code);
+    quote(request, error->message);
+    (void)text_format(call->outcome.reason, BUCKET_REASON_BYTES, "%s (HTTP %u, %s%s%s)",
         failure.advice != NULL ? failure.advice : advice_by_fault[failure.fault], http_code,
-        failure.code);
+        error->code[0] != 0 ? error->code : "no S3 error code", error->message[0] != 0 ? ": " : "",
+        error->message);
     return failure.is_temporary ? S3_VERDICT_RETRY : S3_VERDICT_REFUSED;
 }
 
@@ -135,10 +176,10 @@ static bool has_wanted_range(const struct env_http_response *response, const str
 
     /* Alibaba OSS sends the whole object if the range passes its end. The ETag distinguishes an
      * object from an error that has the code 200. */
-    if (response->code == 200)
-        return response->has_etag && (!is_short || response->is_whole) &&
-               (response->content_range[0] == 0 || first == 0);
-    if (response->code != 206 || response->body_bytes == 0)
+    if (response->code == 200 && (response->content_range[0] == 0 || first == 0))
+        return response->has_etag && (!is_short || response->is_whole);
+    /* Some servers send the right range with the code 200. */
+    if ((response->code != 206 && response->code != 200) || response->body_bytes == 0)
         return false;
     (void)text_format(expected, sizeof(expected), "bytes %llu-%llu/%llu", first, end - 1, end);
     return strncmp(response->content_range, expected,
@@ -177,25 +218,46 @@ static bool accept_success(
     return false;
 }
 
+/* Servers round an object's expiry up to the next midnight. */
+static uint32_t announced_days(const struct env_http_response *response)
+{
+    uint64_t stored_ms = response->modified_ms != 0 ? response->modified_ms : response->date_ms;
+
+    if (response->expiry_ms == 0 || stored_ms == 0)
+        return response->expiry_ms != 0;
+    return (uint32_t)u64_max(
+        (response->expiry_ms - u64_min(response->expiry_ms, stored_ms)) / DAY_MS, 1);
+}
+
 enum s3_verdict s3_response_judge(
     const struct s3_request *request, struct s3_call *call, struct s3_page *page)
 {
     const struct env_http_response *response = &request->http.response;
-    struct s3_error error;
+    struct s3_error error = { 0 };
+    struct bytes body = bytes_make(response->body, response->body_bytes);
 
     call->outcome = (struct bucket_outcome){ .fault = BUCKET_FAULT_NONE };
     if (request->http.req.status != STATUS_OK)
         return judge_transport(&request->http, &call->outcome);
-    if (accept_success(request, call, page))
+    if (call->is_lifecycle) {
+        bool is_refused = response->code == 501 || (response->code < 500 && response->code != 429);
+
+        if (s3_xml_rules(body, request->prefix, &call->rules) == STATUS_OK && response->code == 200)
+            return S3_VERDICT_OK;
+        if (is_refused)
+            return S3_VERDICT_OK;
+    } else if (accept_success(request, call, page)) {
+        call->rules.expiry_days = announced_days(response);
         return S3_VERDICT_OK;
+    }
     if (call->method == S3_GET && response->code == 416) /* The object ends before the range. */
         return S3_VERDICT_OK;
-    if (s3_xml_error(bytes_make(response->body, response->body_bytes), &error) != STATUS_OK)
-        return judge_error(response->code, "", call);
+    if (s3_xml_error(body, &error) != STATUS_OK)
+        return judge_error(request, &error, call);
     bool is_missing = response->code == 404 && strcmp(error.code, "NoSuchKey") == 0;
     if (is_missing && call->method == S3_GET)
         return S3_VERDICT_NO_KEY;
     if (is_missing && call->method == S3_DELETE)
         return S3_VERDICT_OK;
-    return judge_error(response->code, error.code, call);
+    return judge_error(request, &error, call);
 }

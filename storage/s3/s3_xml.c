@@ -89,6 +89,8 @@ static bool on_error_element(void *context, const char *path, char *text)
 
     if (strcmp(path, "/Error/Code") == 0)
         (void)text_copy(error->code, sizeof(error->code), text_trim(bytes_from_text(text)));
+    if (strcmp(path, "/Error/Message") == 0)
+        (void)text_copy(error->message, sizeof(error->message), text_trim(bytes_from_text(text)));
     return true;
 }
 
@@ -120,6 +122,80 @@ bool s3_xml_unescape(char *text)
     }
     *out = 0;
     return true;
+}
+
+/* Those of Amazon S3 and Alibaba OSS. Google's ARCHIVE can be read at once. */
+static bool is_archive_class(const char *name)
+{
+    static const char *const classes[] = { "GLACIER", "DEEP_ARCHIVE", "Archive", "ColdArchive",
+        "DeepColdArchive" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(classes); i++) {
+        if (strcmp(name, classes[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+struct rule_walk {
+    const char *prefix;
+    struct s3_rules all, rule;
+    uint32_t transition_days;
+    bool is_ignored, is_archive;
+};
+
+static uint32_t earlier(uint32_t days, uint32_t other_days)
+{
+    return days == 0 || (other_days != 0 && other_days < days) ? other_days : days;
+}
+
+/* A rule with a date applies to new objects at once from then on, so it counts as one day. */
+static uint32_t days_of(const char *name, const char *text)
+{
+    uint64_t days = 1;
+
+    if (strcmp(name, "Days") == 0 && text_parse_u64(bytes_from_text(text), &days) == STATUS_OK)
+        return (uint32_t)u64_min(u64_max(days, 1), UINT32_MAX);
+    return strcmp(name, "Date") == 0 || strcmp(name, "CreatedBeforeDate") == 0;
+}
+
+static bool on_rule_element(void *context, const char *path, char *text)
+{
+    struct rule_walk *walk = (struct rule_walk *)context;
+    const char *name = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
+
+    if (strcmp(name, "Prefix") == 0) {
+        walk->is_ignored |=
+            strncmp(text, walk->prefix, u64_min(strlen(text), strlen(walk->prefix))) != 0;
+    } else if (strcmp(name, "Tag") == 0 ||
+               strcmp(name, "Status") == 0) { /* Objects have no tags. */
+        walk->is_ignored |= strcmp(text, "Enabled") != 0;
+    } else if (strstr(path, "/Rule/Expiration/") != NULL) {
+        walk->rule.expiry_days = earlier(walk->rule.expiry_days, days_of(name, text));
+    } else if (strstr(path, "/Rule/Transition/") != NULL) {
+        walk->transition_days = earlier(walk->transition_days, days_of(name, text));
+        walk->is_archive |= is_archive_class(text);
+    } else if (strcmp(name, "Transition") == 0) {
+        if (walk->is_archive)
+            walk->rule.archive_days = earlier(walk->rule.archive_days, walk->transition_days);
+        walk->transition_days = 0;
+        walk->is_archive = false;
+    } else if (strcmp(name, "Rule") == 0) {
+        if (!walk->is_ignored)
+            walk->all = (struct s3_rules){ earlier(walk->all.expiry_days, walk->rule.expiry_days),
+                earlier(walk->all.archive_days, walk->rule.archive_days) };
+        *walk = (struct rule_walk){ .prefix = walk->prefix, .all = walk->all };
+    }
+    return true;
+}
+
+enum status s3_xml_rules(struct bytes xml, const char *prefix, struct s3_rules *out)
+{
+    struct rule_walk walk = { .prefix = prefix };
+
+    TRY(walk_document(xml, on_rule_element, &walk));
+    *out = walk.all;
+    return STATUS_OK;
 }
 
 struct listing {
@@ -174,6 +250,8 @@ static bool on_object_element(void *context, const char *path, char *text)
     } else if (strcmp(path, PAGE "/Contents/ETag") == 0) {
         text += strspn(text, "\"");
         object->etag_crc = crc32c(0, text, strcspn(text, "\""));
+    } else if (strcmp(path, PAGE "/Contents/StorageClass") == 0) {
+        object->is_archived = is_archive_class(text);
     } else if (strcmp(path, PAGE "/Contents") == 0) {
         if (!listing->has_key || !listing->has_size || page->object_count == S3_PAGE_OBJECTS_MAX)
             return false;

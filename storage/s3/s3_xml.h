@@ -1,4 +1,4 @@
-/* Parses the two XML documents that the client receives: an error, and a page of a listing. */
+/* Parses the XML documents that the client receives: errors, listings and lifecycle rules. */
 #pragma once
 
 #include "storage/s3/s3_client.h"
@@ -8,6 +8,7 @@
 
 struct s3_error {
     char code[64];
+    char message[160]; /* its beginning */
 };
 
 struct s3_page {
@@ -23,5 +24,7 @@ MUST_USE enum status s3_xml_error(struct bytes xml, struct s3_error *out);
  * for. INVALID unless `xml` is a complete page. `out` is overwritten after a failure too. */
 MUST_USE enum status s3_xml_page(
     struct bytes xml, const char *prefix, const struct s3_call *call, struct s3_page *out);
+/* Finds the earliest enabled rules that can apply to objects under `prefix`. */
+MUST_USE enum status s3_xml_rules(struct bytes xml, const char *prefix, struct s3_rules *out);
 /* Decodes a percent-encoded text in place. Returns false for an invalid escape or a NUL. */
 bool s3_xml_unescape(char *text);

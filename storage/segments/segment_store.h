@@ -272,6 +272,14 @@ struct segment_store_move {
     struct env_timer timer;
 };
 
+/* The inputs of segment_store_cold_judge(). Times are cluster times. */
+struct cold_policy {
+    bool trusts_bucket; /* it may hold a segment's only copy */
+    bool is_short;      /* of disk space */
+    uint64_t time_ms, keep_local_ms;
+    uint64_t read_since_ms; /* A full read that began earlier proves nothing. */
+};
+
 struct segment_store {
     /* to be read by others */
     struct volumes volumes;
@@ -285,7 +293,7 @@ struct segment_store {
     struct storage_metrics stats;          /* its own counters; all: segment_store_metrics() */
     uint64_t cut_at_boot, corrupt_at_boot; /* segments */
     uint32_t format;                       /* in, at any time: the cluster's; 0: not known */
-    bool trusts_bucket;                    /* in, at any time: it may hold a segment's only copy */
+    struct cold_policy cold;               /* in, at any time */
 
     /* private */
     struct env *env;

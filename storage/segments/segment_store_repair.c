@@ -132,7 +132,8 @@ static bool is_due(
             wait_longer(store, segment);
         return false;
     }
-    if (segment_store_cold_is_droppable(store, segment))
+    enum cold_verdict verdict = segment_store_cold_judge(store, segment, false);
+    if (verdict == COLD_MAY_GO || (verdict != COLD_KEEP && segment_store_cold_is_empty(segment)))
         return false;
     uint64_t now_ns = env_now_ns(store->env);
     if (segment->repair_ns == 0)

@@ -76,6 +76,7 @@ struct health_one_way {
 /* A storage node's gauges about the bucket (storage/metrics.def). */
 struct health_bucket {
     uint64_t failing_seconds, left_seconds;
+    uint64_t expiry_seconds, archive_seconds;
     uint64_t waiting_bytes, absent_bytes, droppable_bytes;
     uint64_t segment_count, segment_limit;
     /* Only tidectl asks for the rest. */

@@ -69,6 +69,24 @@ static void judge_segment_count(struct health_judge *judge, const struct health_
     health_say_add(judge, META_ROLE_STORAGE);
 }
 
+static void judge_rules(struct health_judge *judge)
+{
+    char rule[BUCKET_REASON_BYTES] = "";
+
+    for (uint32_t i = 0; i < judge->facts->node_count && rule[0] == 0; i++) {
+        const struct health_bucket *bucket = &judge->facts->nodes[i].bucket;
+
+        bucket_rules_text(bucket->expiry_seconds / BUCKET_DAY_SECONDS,
+            bucket->archive_seconds / BUCKET_DAY_SECONDS, rule);
+    }
+    if (rule[0] == 0)
+        return;
+    FIND(judge, HEALTH_BUCKET_RULE, BYTES_NONE, "%s", rule);
+    ADVISE(judge, "Remove the rule, or exclude the cluster's prefix from it. The cluster deletes "
+                  "its objects itself. Then check that none is missing:");
+    COMMAND(judge, "tidectl storage scrub --all");
+}
+
 /* Returns why a replica cannot download its segments, or NULL. */
 static const char *detach_obstacle(const struct health_node *node)
 {
@@ -148,6 +166,7 @@ void health_judge_bucket(struct health_judge *judge)
         if (uploads)
             judge_segment_count(judge, &facts->nodes[i]);
     }
+    judge_rules(judge);
     if (facts->cluster.detach_index != 0)
         judge_detach(judge);
 }

@@ -63,6 +63,8 @@ void health_node_read(const struct probe *probe, struct health_node *node)
     node->bucket = (struct health_bucket){
         .failing_seconds = gauge(probe, "tidemq_storage_bucket_failing_seconds"),
         .left_seconds = gauge(probe, "tidemq_storage_bucket_disk_left_seconds"),
+        .expiry_seconds = gauge(probe, "tidemq_storage_bucket_expiry_seconds"),
+        .archive_seconds = gauge(probe, "tidemq_storage_bucket_archive_seconds"),
         .waiting_bytes = gauge(probe, "tidemq_storage_bucket_waiting_bytes"),
         .absent_bytes = gauge(probe, "tidemq_storage_bucket_absent_bytes"),
         .droppable_bytes = gauge(probe, "tidemq_storage_bucket_droppable_bytes"),

@@ -311,23 +311,30 @@ static void judge_uploads(struct health_judge *judge)
 {
     const struct health_facts *facts = judge->facts;
     struct shard_names shards = { .count = 0 };
+    char object[UPLOAD_OBJECT_TEXT_BYTES], from[TEXT_TIME_BYTES], to[TEXT_TIME_BYTES];
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < facts->segment_count; i++) {
-        if (!copies_upload_is_damaged(&facts->segments[i]))
+        const struct meta_segment *segment = &facts->segments[i];
+
+        if (!copies_upload_is_damaged(segment))
             continue;
-        count++;
+        if (count++ == 0) {
+            upload_object_text(&segment->upload, segment->damaged_object, object);
+            text_time(segment->upload.first_time_ms, from);
+            text_time(segment->upload.last_time_ms, to);
+        }
         name_shard(facts, facts->segments[i].id.shard, &shards);
     }
     if (count == 0)
         return;
     FIND(judge, HEALTH_BUCKET_DAMAGED, BYTES_NONE,
         "Some segments (%u) have missing or damaged objects in the bucket. Their readers wait, "
-        "unless a replica still has the blocks.",
-        count);
+        "unless a replica still has the blocks. The first is %s, of a segment from %s to %s.",
+        count, object, from, to);
     health_say_named(judge, HEALTH_ABOUT_SHARD, shards.list);
     ADVISE(judge, "A replica that has the blocks uploads them again. Otherwise restore the "
-                  "objects, or accept the loss. This command shows what is affected:");
+                  "objects, or accept the loss. This command shows the affected topics:");
     COMMAND(judge, "tidectl bucket status");
 }
 

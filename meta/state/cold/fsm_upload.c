@@ -28,7 +28,8 @@ static void upload_replace(struct meta_segment *segment, struct upload upload)
 {
     ASSERT(upload.version > segment->upload.version);
     segment->upload = upload;
-    segment->damaged_first = segment->damaged_end = 0;
+    segment->damaged_first = segment->damaged_end = segment->damaged_object = 0;
+    segment->read_ms = 0;
     segment->restored_replicas = 0;
     segment->restored_for = 0;
 }
@@ -47,6 +48,7 @@ enum status fsm_segment_uploaded(struct fsm_call *call)
     if (call->command->generation != 0)
         TRY(fsm_bucket_check(call, &cluster));
     upload_replace(&row.segment, *upload);
+    row.segment.read_ms = call->command->row.segment.read_ms;
     return fsm_call_put(call, &row);
 }
 
@@ -61,6 +63,8 @@ enum status fsm_segment_audited(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, "the segment has no such blocks");
     row.segment.damaged_first = told->damaged_first;
     row.segment.damaged_end = told->damaged_end;
+    row.segment.damaged_object = told->damaged_object;
+    row.segment.read_ms = told->damaged_end == 0 ? told->read_ms : 0;
     row.segment.upload.listing_sum = told->upload.listing_sum;
     return fsm_call_put(call, &row);
 }

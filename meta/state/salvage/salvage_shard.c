@@ -277,6 +277,7 @@ static MUST_USE enum status put_gap(
     gap.row.base += before->row.length;
     gap.row.length = gap.row.lost_end = end - gap.row.base;
     gap.row.lost_first = gap.row.damaged_first = gap.row.damaged_end = 0;
+    gap.row.damaged_object = 0;
     gap.row.upload = (struct upload){ 0 };
     gap.row.seal_index = gap.row.set_index = rebuild->salvage->index;
     if (end <= rebuild->shard->trim)

@@ -19,7 +19,7 @@ Test(bucket, urls_are_split_or_refused)
     const char *const invalid[] = { "", "s3://cold", "http://", "http://h", "http://h/",
         "http:///cold", "http://u:p@h/cold", "http://h/cold?x", "http://h/cold#x",
         "http://h:0/cold", "http://h:65536/cold", "http://h:/cold", "http://h\r\nx/cold",
-        "http://h\\x/cold", "http://h/Cold", "http://h/cold/../x", "http://h/cold/.",
+        "http://h\\x/cold", "http://h/co ld", "http://h/cold/../x", "http://h/cold/.",
         "http://h/cold//", "http://h/cold/%2e", "http://[::1/cold", "http://[]/cold",
         "http://[1::2::3]/cold", "http://[::1:]/cold", "http://[::1]x/cold", "http://[" };
     struct bucket_url url;

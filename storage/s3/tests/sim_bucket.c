@@ -89,7 +89,7 @@ void sim_bucket_put(struct sim_bucket *bucket, const char *key, struct bytes dat
 {
     struct sim_bucket_object object = { mem_copy_text(&bucket->mem, key),
         (uint8_t *)mem_alloc(&bucket->mem, data.size_bytes + 1), data.size_bytes,
-        checksum_xxh3(data) };
+        checksum_xxh3(data), crc32c(0, data.base, data.size_bytes), SIM_BUCKET_INTACT };
     uint32_t index = lower_bound(bucket, key);
 
     if (data.size_bytes > 0)
@@ -110,6 +110,7 @@ void sim_bucket_truncate(struct sim_bucket *bucket, const char *key, size_t size
 
     ASSERT(size_bytes <= object->size_bytes);
     object->size_bytes = size_bytes;
+    object->etag++;
 }
 
 void sim_bucket_change(struct sim_bucket *bucket, const char *key, size_t position)
@@ -118,6 +119,16 @@ void sim_bucket_change(struct sim_bucket *bucket, const char *key, size_t positi
 
     ASSERT(position < object->size_bytes);
     object->data[position]++;
+    object->etag++;
+}
+
+void sim_bucket_spoil(struct sim_bucket *bucket, const char *key, enum sim_bucket_state state)
+{
+    struct sim_bucket_object *object = existing(bucket, key);
+
+    object->state = state;
+    if (state == SIM_BUCKET_ROTTEN)
+        object->data[object->size_bytes / 2]++;
 }
 
 void sim_bucket_delete(struct sim_bucket *bucket, const char *key)
@@ -185,6 +196,10 @@ static void serve_get(struct exchange *exchange, const char *key)
     ASSERT(*dash == '-');
     if (object == NULL || strikes(bucket, bucket->faults.spurious_404)) {
         respond_error(exchange, 404, "NoSuchKey");
+    } else if (object->state == SIM_BUCKET_ARCHIVED) {
+        respond_error(exchange, 403, "InvalidObjectState");
+    } else if (object->state == SIM_BUCKET_UNREADABLE) {
+        respond_error(exchange, 500, "InternalError");
     } else if (bucket->faults.ignores_range) {
         response->has_etag = true;
         respond(exchange, 200, bytes_make(object->data, object->size_bytes));
@@ -262,8 +277,10 @@ static void serve_list(struct exchange *exchange, const char *query)
         if (is_truncated)
             break;
         (void)text_format(text, sizeof(text),
-            "<Contents><Key><![CDATA[%s]]></Key><Size>%zu</Size><ETag>\"%08x\"</ETag></Contents>",
-            object->key, object->size_bytes, crc32c(0, object->data, object->size_bytes));
+            "<Contents><Key><![CDATA[%s]]></Key><Size>%zu</Size><ETag>\"%08x\"</ETag>"
+            "<StorageClass>%s</StorageClass></Contents>",
+            object->key, object->size_bytes, object->etag,
+            object->state == SIM_BUCKET_ARCHIVED ? "GLACIER" : "STANDARD");
         writer_bytes(&out, bytes_from_text(text));
         after = object->key;
         left_count--;
@@ -344,6 +361,8 @@ static void serve(struct exchange *exchange)
         respond_error(exchange, 404, "NoSuchBucket");
     else if (strikes(bucket, bucket->faults.error_in_200))
         respond_error(exchange, 200, "InternalError");
+    else if (strstr(target, "?lifecycle") != NULL)
+        respond_error(exchange, 404, "NoSuchLifecycleConfiguration");
     else if (key[0] == 0)
         serve_list(exchange, target);
     else if (strcmp(request->method, "GET") == 0)

@@ -34,11 +34,21 @@ struct sim_bucket_faults {
     uint32_t empty_page;
 };
 
+/* A listing shows neither of the first two kinds of damage. */
+enum sim_bucket_state {
+    SIM_BUCKET_INTACT,
+    SIM_BUCKET_ROTTEN,
+    SIM_BUCKET_UNREADABLE,
+    SIM_BUCKET_ARCHIVED
+};
+
 struct sim_bucket_object {
     char *key;
     uint8_t *data;
     size_t size_bytes;
     uint64_t put_hash; /* of the bytes before any damage */
+    uint32_t etag;
+    enum sim_bucket_state state;
 };
 
 enum sim_bucket_event { SIM_BUCKET_PUT, SIM_BUCKET_DELETE };
@@ -69,7 +79,8 @@ const struct sim_bucket_object *sim_bucket_at(const struct sim_bucket *bucket, u
 /* Returns NULL if there is no such object. */
 const struct sim_bucket_object *sim_bucket_find(const struct sim_bucket *bucket, const char *key);
 void sim_bucket_put(struct sim_bucket *bucket, const char *key, struct bytes data);
-/* These three need an existing object. */
+/* These need an existing object. */
+void sim_bucket_spoil(struct sim_bucket *bucket, const char *key, enum sim_bucket_state state);
 void sim_bucket_truncate(struct sim_bucket *bucket, const char *key, size_t size_bytes);
 void sim_bucket_change(struct sim_bucket *bucket, const char *key, size_t position); /* one byte */
 void sim_bucket_delete(struct sim_bucket *bucket, const char *key);

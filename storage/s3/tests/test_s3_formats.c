@@ -86,6 +86,8 @@ Test(s3_formats, uncertain_responses_are_never_a_success)
         { S3_GET, 206, "bytes 2-3/40", "ab", S3_VERDICT_RETRY },
         { S3_GET, 206, "bytes 0-3/9", "abcd", S3_VERDICT_RETRY },
         { S3_GET, 200, "", "<html/>", S3_VERDICT_RETRY },
+        { S3_GET, 200, "bytes 2-5/9", "abcd", S3_VERDICT_OK },
+        { S3_GET, 200, "bytes 1-4/9", "abcd", S3_VERDICT_RETRY },
         { S3_GET, 200, "", ERROR("NoSuchKey"), S3_VERDICT_RETRY },
         { S3_GET, 404, "", ERROR("NoSuchKey"), S3_VERDICT_NO_KEY },
         { S3_GET, 404, "", "<!DOCTYPE Error>" ERROR("NoSuchKey"), S3_VERDICT_REFUSED },
@@ -101,6 +103,7 @@ Test(s3_formats, uncertain_responses_are_never_a_success)
         { S3_LIST, 200, "", "<ListAllMyBucketsResult/>", S3_VERDICT_RETRY },
     };
 
+    (void)text_format(request.headers, sizeof(request.headers), "x-amz-security-token:a-hidden\n");
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct s3_call call = { .method = cases[i].method, .position = 2, .size_bytes = 4 };
         struct env_http_response *response = &request.http.response;
@@ -113,6 +116,45 @@ Test(s3_formats, uncertain_responses_are_never_a_success)
         cr_assert_eq(s3_response_judge(&request, &call, &page), cases[i].verdict, "case %zu", i);
         cr_assert_null(strstr(call.outcome.reason, "hidden"));
     }
+}
+
+Test(s3_formats, a_reason_quotes_the_server_as_plain_text)
+{
+    const char *body = "<Error><Code>KMS.Odd</Code><Message>no \x1b[2J\"key\"</Message></Error>";
+    struct s3_call call = { .method = S3_PUT };
+
+    request.http.response = (struct env_http_response){
+        .code = 400, .body = (uint8_t *)body, .body_bytes = strlen(body), .is_whole = true
+    };
+    cr_assert_eq(s3_response_judge(&request, &call, &page), S3_VERDICT_REFUSED);
+    cr_assert_not_null(strstr(call.outcome.reason, "(HTTP 400, KMS.Odd: no  [2J?key?)"), "%s",
+        call.outcome.reason);
+}
+
+#define RULE(status, prefix, action)                                                               \
+    "<Rule><Status>" status "</Status><Filter><Prefix>" prefix "</Prefix></Filter>" action "</"    \
+                                                                                           "Rule>"
+#define EXPIRES(days) "<Expiration><Days>" days "</Days></Expiration>"
+#define MOVES(days, class)                                                                         \
+    "<Transition><Days>" days "</Days><StorageClass>" class "</StorageClass></Transition>"
+
+Test(s3_formats, only_rules_that_remove_our_current_objects_count)
+{
+    const char *const rules[] = { RULE("Disabled", "", EXPIRES("1")),
+        RULE("Enabled", "other/", EXPIRES("2")), RULE("Enabled", "p", EXPIRES("30")),
+        RULE("Enabled", "", MOVES("3", "STANDARD_IA")), RULE("Enabled", "", MOVES("9", "GLACIER")),
+        RULE("Enabled", "",
+            "<NoncurrentVersionExpiration><NoncurrentDays>4</NoncurrentDays>"
+            "</NoncurrentVersionExpiration>") };
+    struct s3_rules found = { 0 };
+    char xml[2048];
+
+    (void)text_format(xml, sizeof(xml),
+        "<LifecycleConfiguration>%s%s%s%s%s%s</LifecycleConfiguration>", rules[0], rules[1],
+        rules[2], rules[3], rules[4], rules[5]);
+    cr_assert_eq(s3_xml_rules(bytes_from_text(xml), "p/", &found), STATUS_OK);
+    cr_assert_eq(found.expiry_days, 30);
+    cr_assert_eq(found.archive_days, 9);
 }
 
 Test(s3_formats, listed_keys_are_decoded_filtered_and_sorted)

@@ -19,7 +19,7 @@ static void begin_drop(struct segment_store_fixture *fixture, struct segment_id 
     struct segment *segment = segment_table_find(&store->table, id);
 
     store->format = 20;
-    store->trusts_bucket = true;
+    store->cold.trusts_bucket = true;
     segment_store_seal(store, id, LENGTH, 5);
     segment_store_cold_on_row(store, &row);
     (void)segment_store_cold_record(store, segment);

@@ -22,6 +22,8 @@ static const struct {
     { "droppableBytes", "tidemq_storage_bucket_droppable_bytes", false },
     { "failingSeconds", "tidemq_storage_bucket_failing_seconds", false },
     { "diskLeftSeconds", "tidemq_storage_bucket_disk_left_seconds", false },
+    { "expirySeconds", "tidemq_storage_bucket_expiry_seconds", false },
+    { "archiveSeconds", "tidemq_storage_bucket_archive_seconds", false },
 };
 
 const char *const admin_bucket_styles[] = { "path", "virtual-host", NULL };

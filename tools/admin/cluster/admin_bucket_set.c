@@ -83,7 +83,7 @@ static enum admin_code code_of(enum bucket_fault fault)
 
 /* `is_move`: the cluster has objects under another URL, so this one must have their marker. */
 static int probe(struct admin *admin, const struct meta_node *node, enum bucket_method method,
-    const struct bucket_settings *settings, bool is_move)
+    const struct bucket_settings *settings, bool is_move, char rule[BUCKET_REASON_BYTES])
 {
     uint8_t bytes[BUCKET_SETTINGS_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -109,10 +109,28 @@ static int probe(struct admin *admin, const struct meta_node *node, enum bucket_
         return admin_fail(admin, ADMIN_CONFLICT, "bucket set",
             "copy the objects, run `tidectl bucket detach` first, or add --force if they are gone",
             "segments are in the current bucket, and this URL does not lead to its objects");
+    if (strncmp(outcome.reason, BUCKET_RULES_TEXT, strlen(BUCKET_RULES_TEXT)) == 0)
+        memcpy(rule, outcome.reason, sizeof(outcome.reason));
     if (outcome.fault == BUCKET_FAULT_NONE || is_unclaimed)
         return ADMIN_DONE;
     return admin_fail(admin, code_of(outcome.fault), "bucket set", NULL, "%.*s: %s: %s",
         ADMIN_TEXT(node->name), bucket_fault_name(outcome.fault), outcome.reason);
+}
+
+static int check_format(struct admin *admin, const struct bucket_settings *settings)
+{
+    struct bucket_url url;
+    bool is_plain =
+        bucket_url_parse(settings->url, &url) == NULL && bucket_url_has_plain_name(&url);
+    uint32_t needed = is_plain ? FORMAT_COLD : FORMAT_CUSTODY;
+    uint32_t format = admin_view_format(&admin->service->view);
+
+    if (format >= needed)
+        return ADMIN_DONE;
+    return admin_fail(admin, ADMIN_CONFLICT, "bucket set",
+        "upgrade every node, then run `tidectl cluster upgrade finalize`",
+        "a bucket%s needs format %u, and the cluster is at %u", is_plain ? "" : " of this name",
+        needed, format);
 }
 
 static int set(struct admin *admin, const struct admin_args *args, struct json_value **out)
@@ -130,13 +148,10 @@ static int set(struct admin *admin, const struct admin_args *args, struct json_v
     struct admin_storage_members members;
     uint8_t bytes[BUCKET_SETTINGS_BYTES];
     struct writer encoded = writer_make(bytes, sizeof(bytes));
+    char rule[BUCKET_REASON_BYTES] = "";
 
     ADMIN_TRY(take_flags(admin, args, &settings));
-    if (admin_view_format(view) < FORMAT_COLD)
-        return admin_fail(admin, ADMIN_CONFLICT, "bucket set",
-            "upgrade every node, then run `tidectl cluster upgrade finalize`",
-            "a bucket needs format %u, and the cluster is at %u", FORMAT_COLD,
-            admin_view_format(view));
+    ADMIN_TRY(check_format(admin, &settings));
     if (!is_same && !is_move && bucket_check_has_uploads(view))
         admin_advise(admin, "Dropped messages are unreadable unless this URL has their objects.");
     admin_storage_members(view, &members);
@@ -147,7 +162,7 @@ static int set(struct admin *admin, const struct admin_args *args, struct json_v
                 admin, "%.*s is down, so its access was not tested.", ADMIN_TEXT(node->name));
             continue;
         }
-        ADMIN_TRY(probe(admin, node, BUCKET_PROBE, &settings, is_move));
+        ADMIN_TRY(probe(admin, node, BUCKET_PROBE, &settings, is_move, rule));
         claimer = node;
     }
     if (claimer == NULL)
@@ -156,8 +171,10 @@ static int set(struct admin *admin, const struct admin_args *args, struct json_v
     if (!admin->is_dry_run) {
         env_secret(admin->env, &settings.generation, sizeof(settings.generation));
         settings.generation |= 1;
-        ADMIN_TRY(probe(admin, claimer, BUCKET_CLAIM, &settings, false));
+        ADMIN_TRY(probe(admin, claimer, BUCKET_CLAIM, &settings, false, rule));
     }
+    if (rule[0] != 0)
+        admin_advise(admin, "warning: %s Remove the rule.", rule);
     bucket_settings_encode(&encoded, &settings);
     return admin_bucket_change(admin,
         &(struct meta_command){ .type = META_BUCKET_SET,

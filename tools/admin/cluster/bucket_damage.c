@@ -201,6 +201,9 @@ static struct json_value *segment_json(
     json_put_u64(object, "segment", segment->id.seq);
     (void)text_format(text, sizeof(text), "%016" PRIx64, segment->upload.id);
     json_put_text(object, "upload", text);
+    char key[UPLOAD_OBJECT_TEXT_BYTES];
+    upload_object_text(&segment->upload, segment->damaged_object, key);
+    json_put_text(object, "object", key);
     json_put_u64(object, "blocks", segment->damaged_end - segment->damaged_first);
     cluster_json_time(object, "from", from_ms);
     cluster_json_time(object, "to", to_ms);

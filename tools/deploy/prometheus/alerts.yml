@@ -181,6 +181,13 @@ groups:
         annotations:
           summary: "The uploads of {{ $labels.instance }} keep falling behind."
           runbook: docs/operating/runbooks/bucket.md#uploads-fall-behind
+      - alert: TideMQBucketLifecycleRule
+        expr: max by (cluster) (tidemq_storage_bucket_expiry_seconds + tidemq_storage_bucket_archive_seconds) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A lifecycle rule of the bucket deletes or archives objects. Run `tidectl bucket status`."
+          runbook: docs/operating/runbooks/bucket.md#a-lifecycle-rule-removes-objects
       - alert: TideMQObjectsDamaged
         expr: max by (cluster) (tidemq_storage_bucket_damaged_segments_count) > 0
         for: 5m

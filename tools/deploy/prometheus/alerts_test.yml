@@ -401,6 +401,14 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQUploadsBehind"})', exp_samples: []}
       - {eval_time: 120m, expr: 'count(ALERTS{alertname="TideMQUploadsBehind",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: BucketLifecycleRule
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_storage_bucket_expiry_seconds{cluster="c",instance="a"}', values: 0x30 86400x90}
+      - {series: 'tidemq_storage_bucket_archive_seconds{cluster="c",instance="a"}', values: 0x120}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQBucketLifecycleRule"})', exp_samples: []}
+      - {eval_time: 120m, expr: 'count(ALERTS{alertname="TideMQBucketLifecycleRule",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: ObjectsDamaged
     interval: 1m
     input_series:

@@ -27,6 +27,7 @@ void sim_cold_configure(const struct sim_options *options, struct storage_config
         return;
     config->bucket_object_bytes = KIB(4) << options->seed % 3 * 3;
     config->bucket_check_ms = options->seed % 2 == 0 ? 200 : 1000;
+    config->bucket_proof_ms = SIM_COLD_PROOF_MS;
     if (options->scrub == 0)
         config->scrub_period_ms = 10000;
 }
@@ -91,7 +92,7 @@ void sim_cold_set_again(struct sim_cold *cold)
 
 static void operate(struct sim_cold *cold)
 {
-    static const char *const keep_locals[] = { "0s", "0s", "0s", "3s", "1h" };
+    static const char *const keep_locals[] = { "0s", "0s", "3s", "10s", "1h" };
     bool is_set = cold->keep_local != NULL && cold->code == ADMIN_DONE;
 
     if (sim_program_runs(&cold->tidectl) || (is_set && prng_chance(&cold->prng, 880)))
@@ -138,17 +139,25 @@ static void damage_object(struct sim_cold *cold)
     }
     uint8_t *intact = (uint8_t *)mem_alloc(cold->world->operator_env->mem, object->size_bytes);
     memcpy(intact, object->data, object->size_bytes);
-    cold->damages[cold->damage_count++] =
-        (struct sim_cold_damage){ key, intact, object->size_bytes };
+    uint64_t kind = prng_below(&cold->prng, 7), at = prng_below(&cold->prng, object->size_bytes);
+    cold->damages[cold->damage_count++] = (struct sim_cold_damage){ .key = key,
+        .intact = intact,
+        .size_bytes = object->size_bytes,
+        .is_silent = kind > 3,
+        .at_ms = sim_world_now_ms(cold->world) };
     cold_layout_key(cold->world->cluster, key, text);
     sim_world_say(cold->world, "the object %s is damaged", text);
-    uint64_t kind = prng_below(&cold->prng, 3), at = prng_below(&cold->prng, object->size_bytes);
     if (kind == 0)
         sim_bucket_delete(cold->bucket, text);
     else if (kind == 1)
         sim_bucket_truncate(cold->bucket, text, at);
-    else
+    else if (kind == 2)
         sim_bucket_change(cold->bucket, text, at);
+    else
+        sim_bucket_spoil(cold->bucket, text,
+            kind == 3   ? SIM_BUCKET_ARCHIVED
+            : kind == 4 ? SIM_BUCKET_UNREADABLE
+                        : SIM_BUCKET_ROTTEN);
 }
 
 static void rotate_credentials(struct sim_cold *cold)
@@ -228,8 +237,11 @@ void sim_cold_on_start(struct sim_cold *cold, struct sim_node *node)
 
 void sim_cold_look(struct sim_cold *cold)
 {
-    if (cold != NULL)
-        sim_cold_ledger_look(&cold->ledger);
+    if (cold == NULL)
+        return;
+    if (sim_world_now_ms(cold->world) >= cold->ledger.look_ms)
+        sim_cold_copies_look(cold);
+    sim_cold_ledger_look(&cold->ledger);
 }
 
 struct sim_cold *sim_cold_create(struct sim_operator *op)

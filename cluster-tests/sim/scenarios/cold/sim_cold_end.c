@@ -85,7 +85,8 @@ static const char *damage_obstacle(struct sim_cold *cold)
         const struct meta_segment *row = sim_cold_ledger_row(&cold->ledger, damage->key.name.id);
         char key[COLD_KEY_BYTES];
 
-        if (row != NULL && row->damaged_end == 0)
+        if (row != NULL && row->damaged_end == 0 &&
+            (!damage->is_silent || local_copies(cold, row) > 0))
             return about(cold, row, "has damage that nobody reports");
         if (row != NULL && local_copies(cold, row) > 0)
             return about(cold, row, "is not uploaded again from its local copy");

@@ -5,11 +5,18 @@
 #include "cluster-tests/sim/scenarios/cold/sim_cold.h"
 
 #define SIM_COLD_DAMAGES_MAX 4u
+#define SIM_COLD_PROOF_MS    5000u
 
 struct sim_cold_damage {
     struct cold_key key;
     uint8_t *intact;
     size_t size_bytes;
+    bool is_silent; /* Only a read of the object shows it. */
+    uint64_t at_ms;
+    /* The nodes at the last look, as bits: those that had all blocks, and those that were running
+     * and had not dropped them. */
+    uint64_t holders, undropped;
+    bool has_drop; /* a node has been seen without the blocks */
 };
 
 struct sim_cold {
@@ -37,3 +44,5 @@ struct sim_cold {
 
 /* Starts `bucket set`, or `bucket detach` if `keep_local` is NULL. */
 void sim_cold_command(struct sim_cold *cold, const char *keep_local);
+/* Checks that no disk gives up its blocks for objects that have been damaged for some time. */
+void sim_cold_copies_look(struct sim_cold *cold);

@@ -269,6 +269,8 @@ static struct health_loss loss;
         "$ tidectl bucket status")                                                                 \
     X(bucket_urgent, UPLOAD(.failing_seconds = 1, .left_seconds = 3599),                           \
         "bucket.disk_filling:s2 bucket.failing:s2", "$ tidectl token create --role storage")       \
+    X(bucket_rule, UPLOAD(.expiry_seconds = 86400), "bucket.lifecycle_rule",                       \
+        "$ tidectl storage scrub --all")                                                           \
     X(bucket_behind, UPLOAD(.waiting_bytes = 101), "bucket.behind:s2", "$ tidectl bucket status")  \
     X(many_segments, UPLOAD(.segment_count = 61), "storage.many_segments:s2",                      \
         "$ tidectl token create --role storage")                                                   \

@@ -28,6 +28,17 @@ static void print_duration(const char *label, uint64_t duration_ms)
     printf("%-12s %s\n", label, text);
 }
 
+static void print_rule(const struct json_value *nodes)
+{
+    char rule[BUCKET_REASON_BYTES] = "";
+
+    for (size_t i = 0; i < json_count(nodes) && rule[0] == 0; i++)
+        bucket_rules_text(json_get_u64(json_at(nodes, i), "expirySeconds", 0) / BUCKET_DAY_SECONDS,
+            json_get_u64(json_at(nodes, i), "archiveSeconds", 0) / BUCKET_DAY_SECONDS, rule);
+    if (rule[0] != 0)
+        printf("%s\n", rule);
+}
+
 static void print_totals(const struct json_value *result)
 {
     const struct json_value *nodes = json_get(result, "nodes");
@@ -51,6 +62,7 @@ static void print_totals(const struct json_value *result)
         printf("Only sealed segments are uploaded. A shard seals one when it is full or old.\n");
     if (json_get_bool(result, "estimated", false))
         printf("These totals are estimates, because some replicas have not answered.\n");
+    print_rule(nodes);
     if (left_seconds > 0)
         printf("The bucket fails. At the current rate, the disks will last %s.\n",
             health_when(left_seconds, when));
