@@ -63,7 +63,8 @@ class Listener:
     def bodies(self, is_success=True):
         """Returns the bodies with which the listener has succeeded, or failed, in that order."""
         if self.kind in CLASSIC:
-            return [message["body"].decode() for client in self.clients for message in client.messages("consumed" if is_success else "failed")]
+            kind = "consumed" if is_success else "failed"
+            return [message["body"].decode() for client in self.clients for message in client.messages(kind)]
         return [words[2].split(",")[0] for words in self.heard if words[0] == "pushed" and (words[3] == "success") == is_success]
 
     def expect(self, bodies):

@@ -18,9 +18,11 @@ void sim_poison_draw(struct sim_options *options)
     options->retention_s = options->secrets = options->stays_full = 0;
 }
 
-static bool is_poisonous(uint64_t value)
+/* Within one message group, they use up their attempts one after another. That takes longer. */
+static bool is_poisonous(const struct sim_clients *clients, uint64_t value)
 {
-    return value % POISON_PERIOD == POISON_PERIOD / 10 && value < POISON_END;
+    return value % POISON_PERIOD == POISON_PERIOD / 10 &&
+           value < (clients->world->options.fifo != 0 ? POISON_END / 2 : POISON_END);
 }
 
 bool sim_poison_is_worker(const struct sim_process *process)
@@ -68,7 +70,7 @@ bool sim_poison_works(struct sim_process *process)
 {
     if (!sim_poison_is_worker(process))
         return false;
-    bool is_fatal = is_poisonous(process->held[process->next_held].event.value);
+    bool is_fatal = is_poisonous(process->clients, process->held[process->next_held].event.value);
     process->is_working = !process->is_working;
     if (!process->is_working && !is_fatal)
         return false;
@@ -106,8 +108,8 @@ const char *sim_poison_judge(struct sim_clients *clients)
     for (size_t i = 0; i < history->count; i++) {
         const struct history_event *letter = &history->events[i];
 
-        if (letter->kind != HISTORY_GOT || letter->topic != dead || is_poisonous(letter->value) ||
-            letter->value >= SIM_VALUES_MAX)
+        if (letter->kind != HISTORY_GOT || letter->topic != dead ||
+            is_poisonous(clients, letter->value) || letter->value >= SIM_VALUES_MAX)
             continue;
         uint32_t attempt = last_attempt(history, group, letter->value);
         if (attempt < options->attempts || attempt != clients->killed_attempts[letter->value] ||
