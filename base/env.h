@@ -187,9 +187,10 @@ struct env {
     struct mem *mem;
     struct log *log;
     struct metrics *metrics;
-    struct env_http *http; /* see base/env_http.h; NULL in a program that makes no requests */
-    const char *bug;       /* NULL, or in simulation the planted one: base/bug.h */
-    uint64_t turn_ns;      /* private: env_turn_ns() */
+    struct env_http *http;       /* see base/env_http.h; NULL in a program that makes no requests */
+    struct env_command *command; /* see base/env_command.h; NULL in a program that runs none */
+    const char *bug;             /* NULL, or in simulation the planted one: base/bug.h */
+    uint64_t turn_ns;            /* private: env_turn_ns() */
 };
 
 static inline void env_req_begin_(struct env_req *req, env_cb cb)

@@ -1,5 +1,5 @@
-/* Outgoing HTTP requests, under the rules of base/env.h. A request goes only to its URL: it uses no
- * proxy and follows no redirect. It fails if connecting takes too long or the transfer stalls. A
+/* Outgoing HTTP requests, under the rules of base/env.h. A request goes only to its URL or to its
+ * proxy, and follows no redirect. It fails if connecting takes too long or the transfer stalls. A
  * caller that has a deadline cancels the request. */
 #pragma once
 
@@ -28,11 +28,12 @@ struct env_http_request {
      * verified. UNSUPPORTED: libcurl is missing. After UNAVAILABLE or CANCELLED,
      * the server may have carried out the request. */
     struct env_req req;
-    const char *method;  /* in: GET, PUT or DELETE */
+    const char *method;  /* in: GET, PUT, POST or DELETE */
     const char *url;     /* in */
     const char *headers; /* in: a line "name:value\n" for each */
     const char *ca_file; /* in: replaces the system's authorities, unless it is empty */
-    struct bytes body;   /* in, PUT */
+    const char *proxy;   /* in: a URL, or empty */
+    struct bytes body;   /* in, PUT and POST */
     /* in: this much is discarded from the body of a response with the code 200 and without a
      * Content-Range, which is what a server sends if it ignores a Range header. */
     uint64_t skip_bytes;

@@ -23,7 +23,7 @@ tide_library(tide_row_rules SOURCES state/rules/*.c USES tide_proto)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
-    SOURCES *.c node/*.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c state/cold/*.c state/growth/*.c state/mirror/*.c state/salvage/*.c state/store/*.c elastic/*.c elastic/core/*.c billing/biller*.c
+    SOURCES *.c node/*.c points/*.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c state/cold/*.c state/growth/*.c state/mirror/*.c state/salvage/*.c state/store/*.c elastic/*.c elastic/core/*.c billing/biller*.c
     EXCEPT main.c security/seal.c security/seal_row.c elastic/core/elastic.c
     USES tide_forecast tide_row_rules tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 

@@ -13,7 +13,8 @@ struct summary {
     uint64_t replicas_most; /* of an instance */
     uint64_t instances_full;
     uint64_t shards_unowned; /* and not asleep */
-    uint64_t restoring;      /* 0 or 1 */
+    uint64_t point_age_seconds, point_limit_seconds;
+    uint64_t restoring; /* 0 or 1 */
 };
 
-MUST_USE enum status summary_take(struct store *store, struct summary *out);
+MUST_USE enum status summary_take(struct store *store, uint64_t time_ms, struct summary *out);

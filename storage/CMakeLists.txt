@@ -1,5 +1,7 @@
 # The S3 client, and a simulated bucket for tests.
-tide_library(tide_s3 SOURCES s3/*.c USES tide_proto tide_net PkgConfig::expat)
+tide_library(tide_s3 SOURCES s3/*.c USES tide_proto tide_net tide_json PkgConfig::expat)
+# What the bucket holds. A restore reads it too.
+tide_library(tide_cold_layout SOURCES cold/core/*.c USES tide_proto)
 tide_library(tide_sim_bucket SOURCES s3/tests/sim_bucket.c USES tide_s3 tide_env_sim)
 tide_test(s3_tests SOURCES s3/tests/test_*.c USES tide_sim_bucket)
 tide_program(s3_call SOURCES s3/tests/s3_call_main.c USES tide_s3 tide_env_uv)
@@ -7,9 +9,9 @@ tide_fuzz(fuzz_s3 SOURCES s3/fuzz/fuzz_s3.c CORPUS s3/fuzz/corpus_s3 USES tide_s
 
 # tide_storage: the journal and what stands on it; no libuv, so that simulation runs the same objects.
 tide_library(tide_storage
-    SOURCES *.c core/*.c journal/*.c segments/*.c cold/*.c cold/core/*.c
+    SOURCES *.c core/*.c journal/*.c segments/*.c cold/*.c
     EXCEPT main.c
-    USES tide_bill_link tide_witness_link tide_clients tide_s3 tide_proto tide_net)
+    USES tide_bill_link tide_witness_link tide_clients tide_cold_layout tide_s3 tide_proto tide_net)
 
 tide_program(tidemq-storage SOURCES main.c USES tide_storage tide_program)
 

@@ -1,4 +1,5 @@
 /* tidemq-storage: one storage node. SIGTERM and SIGINT close it in order and exit 0. */
+#include "base/env_uv/env_uv_command.h"
 #include "base/env_uv/env_uv_http.h"
 #include "net/program/program.h"
 #include "net/proto/meta_rpc.h"
@@ -69,6 +70,7 @@ int main(int argc, char **argv)
         program, program_log_level(program, config->log_level), config->tls, config->core_dumps);
     env_uv_heap_keep_small(program->env);
     env_uv_http_start(program->env);
+    env_uv_command_start(program->env, config->data);
     program_identify(program, "storage");
     env_uv_process_own(program->env, config->data);
     program_watch_files(program);
@@ -93,6 +95,7 @@ int main(int argc, char **argv)
 
     storage_node_destroy(self.node);
     tls_context_destroy(program->tls);
+    env_uv_command_stop(program->env);
     env_uv_http_stop(program->env);
     env_uv_destroy(program->env);
     return program->exit_code;

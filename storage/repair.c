@@ -152,9 +152,10 @@ static void job_pass_on(struct job *job)
 
 static void job_ask_another(struct job *job, enum status status)
 {
-    bool is_cold = status == DISK_PULL_ONLY_COLD ||
-                   (status == STATUS_NOT_FOUND && job->repair->options.store->format < FORMAT_CUSTODY);
-    bool lacks_it = status == STATUS_AGAIN || status == STATUS_NOT_FOUND || status == STATUS_CORRUPT;
+    bool is_old = job->repair->options.store->format < FORMAT_CUSTODY;
+    bool is_cold = status == DISK_PULL_ONLY_COLD || (status == STATUS_NOT_FOUND && is_old);
+    bool lacks_it =
+        status == STATUS_AGAIN || status == STATUS_NOT_FOUND || status == STATUS_CORRUPT;
 
     /* Any other answer says nothing about what it has: it is as good as away. */
     job->missing.is_away |= !is_cold && !lacks_it;

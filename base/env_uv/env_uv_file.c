@@ -653,3 +653,8 @@ void env_uv_file_ops(struct env_ops *ops)
     ops->dir_sync = op_dir_sync;
     ops->path_space = op_path_space;
 }
+
+int env_uv_file_descriptor(const struct env_file *file)
+{
+    return file->descriptor;
+}

@@ -228,7 +228,9 @@ static bool transfer_configure(struct transfer *transfer)
     (is_set &= curl->easy_setopt(transfer->handle, option, value) == CURLE_OK)
     SET(CURLOPT_URL, request->url);
     SET(CURLOPT_PATH_AS_IS, 1L);
-    SET(CURLOPT_PROXY, "");
+    SET(CURLOPT_PROXY, request->proxy);
+    SET(CURLOPT_NOPROXY, ""); /* The environment decides nothing. */
+    SET(CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
     SET(CURLOPT_FOLLOWLOCATION, 0L);
     SET(CURLOPT_PROTOCOLS, (long)(CURLPROTO_HTTP | CURLPROTO_HTTPS));
     SET(CURLOPT_NETRC, (long)CURL_NETRC_IGNORED);
@@ -261,7 +263,7 @@ static bool transfer_configure(struct transfer *transfer)
     /* libcurl would ignore a changed CA file for a day. A build without that cache refuses this. */
     (void)curl->easy_setopt(transfer->handle, CURLOPT_CA_CACHE_TIMEOUT, CA_CACHE_SECONDS);
 #endif
-    if (strcmp(request->method, "PUT") == 0) {
+    if (strcmp(request->method, "PUT") == 0 || strcmp(request->method, "POST") == 0) {
         /* libcurl borrows the body. With a NULL body, it would read the standard input. */
         SET(CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->body.size_bytes);
         SET(CURLOPT_POSTFIELDS, request->body.base != NULL ? (const char *)request->body.base : "");

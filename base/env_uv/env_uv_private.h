@@ -150,3 +150,5 @@ void env_uv_work_ops(struct env_ops *ops);
 void env_uv_work_init(struct env_uv *uv);
 void env_uv_work_close_left(struct env_uv *uv);
 void env_uv_work_deinit(struct env_uv *uv);
+
+int env_uv_file_descriptor(const struct env_file *file);

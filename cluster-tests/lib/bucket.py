@@ -4,7 +4,7 @@
         proxy.latency_s = 0.03
         ...  # Give proxy.url and server.credentials_file to the product.
 
-The server is SeaweedFS, which `tools/setup bucket` installs. WEED is None without it. Give the proxy another
+The server is SeaweedFS, or MinIO. `tools/setup bucket` installs both, and WEED is None without it. Give the proxy another
 address only inside a network namespace that the test has made.
 """
 
@@ -31,6 +31,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from harness.ports import Ports  # noqa: E402
 
 WEED = shutil.which("/opt/tidemq-seaweedfs/bin/weed") or shutil.which("weed")
+MINIO = shutil.which("/opt/tidemq-minio/bin/minio") or shutil.which("minio")
 HOST = "127.0.0.1"
 BUCKET = "cold"
 UNKNOWN_KMS_KEY = "alias/unknown"  # The proxy refuses this key, as AWS would.
@@ -55,6 +56,7 @@ class Server:
         users = [{"name": key, "actions": actions, "credentials": [{"accessKey": key, "secretKey": self.secret}]}
                  for key, actions in (("admin", ["Admin"]), (self.access_key, ["Read", "Write", "List"]))]
         (self.directory / "users.json").write_text(json.dumps({"identities": users}))
+        self.environment = {"TZ": "UTC"}
         self.process: subprocess.Popen[bytes] | None = None
 
     def __enter__(self) -> Self:
@@ -64,17 +66,19 @@ class Server:
     def __exit__(self, *_: object) -> None:
         self.stop()
 
-    def start(self) -> None:
-        """Returns when the bucket accepts writes."""
+    def command(self) -> list[str]:
         if WEED is None:
             raise RuntimeError("SeaweedFS is missing. Run: tools/setup bucket")
-        command = [WEED, "-logtostderr", "server", f"-dir={self.directory}", f"-ip={HOST}", f"-ip.bind={HOST}", "-master.telemetry=false",
-                   "-master.volumeSizeLimitMB=1024", "-volume.max=100", "-volume.minFreeSpace=100MiB",
-                   "-s3", "-s3.config=users.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
-                   *(f"-{flag}={port}" for flag, port in self.ports.items())]
+        return [WEED, "-logtostderr", "server", f"-dir={self.directory}", f"-ip={HOST}", f"-ip.bind={HOST}", "-master.telemetry=false",
+                "-master.volumeSizeLimitMB=1024", "-volume.max=100", "-volume.minFreeSpace=100MiB",
+                "-s3", "-s3.config=users.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
+                *(f"-{flag}={port}" for flag, port in self.ports.items())]
+
+    def start(self) -> None:
+        """Returns when the bucket accepts writes."""
         log = self.directory / "server.log"
         with log.open("ab") as output:  # Its own environment hides the user's proxies and AWS keys.
-            self.process = subprocess.Popen(command, cwd=self.directory, env={"TZ": "UTC"}, stdout=output, stderr=output)
+            self.process = subprocess.Popen(self.command(), cwd=self.directory, env=self.environment, stdout=output, stderr=output)
         deadline = time.monotonic() + PATIENCE_S
         while self.process.poll() is None and time.monotonic() < deadline:
             with suppress(OSError, HTTPException):
@@ -86,7 +90,7 @@ class Server:
                 return
             time.sleep(0.2)
         self.stop()
-        raise RuntimeError(f"SeaweedFS did not start:\n{log.read_text(errors='replace')[-3000:]}")
+        raise RuntimeError(f"The S3 server did not start:\n{log.read_text(errors='replace')[-3000:]}")
 
     def stop(self) -> None:
         """Kills the server, as an outage would."""
@@ -141,6 +145,22 @@ class Server:
             if page.findtext("{*}IsTruncated") != "true":
                 return sizes
             query["continuation-token"] = page.findtext("{*}NextContinuationToken", "")
+
+
+class Minio(Server):
+    """MinIO with one bucket. The product has its root key."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory)
+        self.access_key = "admin"
+        self.credentials_file.write_text(f"[default]\naws_access_key_id = admin\naws_secret_access_key = {self.secret}\n")
+        self.environment |= {"HOME": str(self.directory), "MINIO_ROOT_USER": "admin", "MINIO_ROOT_PASSWORD": self.secret,
+                             "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CI_CD": "on"}
+
+    def command(self) -> list[str]:
+        if MINIO is None:
+            raise RuntimeError("MinIO is missing. Run: tools/setup bucket")
+        return [MINIO, "server", "--quiet", "--address", f"{HOST}:{self.port}", "data"]
 
 
 def private_tls(directory: Path, host: str = HOST) -> ssl.SSLContext:

@@ -8,7 +8,7 @@ tide_library(tide_sim
     SOURCES harness/*.c scenarios/*/*.c ../../compute/tests/classic_client.c
     EXCEPT harness/sim_cluster.c
     USES tide_checkers tide_compute tide_shard tide_meta tide_storage tide_clients tide_grpc
-        tide_http_admin tide_env_sim tide_mirror tide_sim_bucket)
+        tide_http_admin tide_env_sim tide_backup tide_mirror tide_sim_bucket)
 target_link_options(tide_sim INTERFACE -Wl,--wrap=block_pack_unpack_run) # see harness/sim_hints.h
 tide_program(cluster_sim SOURCES main.c USES tide_sim)
 tide_test(campaign_tests SOURCES test_campaign.c USES tide_sim LABEL sim TIMEOUT 900)

@@ -402,6 +402,14 @@ void metadata_node_assemble(struct metadata_node *node)
     assemble_security(node);
     assemble_recovery(node);
     assemble_voters(node);
+    node->points = points_create(&(struct points_options){ .propose = &node->propose,
+        .reconcile = &node->reconcile,
+        .witnesses = &node->witnesses,
+        .keeper = node->keeper,
+        .life = &node->life,
+        .tls = node->options.tls,
+        .cluster = node->id.identity.cluster,
+        .period_ms = config->point_period_ms });
 }
 
 /* ---- keeping house --------------------------------------------------------------------------- */
@@ -512,6 +520,7 @@ static void close_store(struct metadata_node *node)
     ASSERT(!node->barriers.has_turn);
     if (node->fsm != NULL) {
         env_timer_stop(node->env, &node->commands.wait_timer);
+        points_destroy(node->points);
         replicator_destroy(node->replicator);
         space_destroy(node->space);
         seal_keeper_destroy(node->keeper);
@@ -570,7 +579,7 @@ void metadata_node_close_step(struct metadata_node *node)
         return;
     }
     if (node->registration.has_own || node->authority.duty_count > 0 || node->duties.is_busy ||
-        seal_keeper_is_busy(node->keeper))
+        seal_keeper_is_busy(node->keeper) || (node->fsm != NULL && points_is_busy(node->points)))
         return;
     close_store(node);
 }
@@ -598,6 +607,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
         sleep_stop(node->sleep);
         grower_stop(node->grower);
         opener_stop(node->opener);
+        points_stop(node->points);
         replicator_stop(node->replicator);
         reconcile_stop(&node->reconcile);
     }
@@ -721,7 +731,8 @@ void metadata_node_on_scrape(struct metadata_node *node)
     node->summary = (struct summary){ 0 };
     if (node->sm.now != NODE_SERVING || !node->reconcile.is_leading)
         return;
-    enum status status = summary_take(node->store, &node->summary);
+    enum status status = 
+        summary_take(node->store, cluster_clock_ms(&node->propose.clock), &node->summary);
     if (status != STATUS_OK)
         LOG_EVENT(node->env, LOG_WARN, "metrics.incomplete", "status=%s", status_name(status));
     node->summary.compute_late = scaler_is_late(node->scaler);

@@ -10,6 +10,7 @@
 #include "meta/elastic/sleep.h"
 #include "meta/events_service.h"
 #include "meta/lifecycle.h"
+#include "meta/points/points.h"
 #include "meta/security/seal_keeper.h"
 #include "meta/voters/recover.h"
 #include "meta/replicas/replicator.h"
@@ -108,6 +109,7 @@ struct metadata_node {
     struct space *space;
     struct seal_keeper *keeper;
     struct replicator *replicator;
+    struct points *points;
     struct replicator_metrics copies;
     struct voters voters;
     struct witnesses witnesses;

@@ -192,6 +192,18 @@ static void on_watch(struct rpc_request *request, void *context)
         service_barrier_before(node, request, on_current_watch);
 }
 
+static void on_point_wanted(struct rpc_request *request, void *context)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    if (!node->reconcile.is_leading) {
+        service_refuse(node, request, STATUS_NOT_LEADER);
+        return;
+    }
+    points_hurry(node->points);
+    rpc_request_answer(request, STATUS_OK, BYTES_NONE);
+}
+
 /* Each of the leader's duties answers its calls itself if they go well. */
 static void on_duty(struct rpc_request *request, void *context)
 {
@@ -292,6 +304,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_IDLE, COMPUTE, on_duty, node);
     rpc_server_handle(server, META_WAKE, COMPUTE | READERS, on_duty, node);
     rpc_server_handle(server, META_SPACE, STORAGE, on_duty, node);
+    rpc_server_handle(server, POINT_WANTED, STORAGE, on_point_wanted, node);
     rpc_server_handle(server, META_STORED, READERS, on_duty, node);
     rpc_server_handle(server, META_COPIES, READERS, on_duty, node);
     rpc_server_handle(server, META_METER, NODES, on_duty, node);

@@ -2,65 +2,16 @@
  * users' secrets and recall keys if it asks for them. The leader answers, and notes who asked. */
 #include "base/text.h"
 #include "meta/node/metadata_node_private.h"
-#include "net/proto/backup.h"
+#include "meta/security/secret_list.h"
 
-#define ANSWER_BYTES (64u << 10) /* and one user */
-
-struct secrets {
-    struct metadata_node *node;
-    struct writer out;
-    enum status status;
-    uint32_t count;
-};
-
-static bool user_visit(void *context, const struct meta_row *row, UNUSED struct bytes encoded)
+static MUST_USE enum status answer_encode(struct secret_list *secrets)
 {
-    struct secrets *secrets = (struct secrets *)context;
-    struct seal_row_scratch scratch;
-    struct meta_row open = *row;
-
-    secrets->status = seal_keeper_open(secrets->node->keeper, &open, &scratch);
-    writer_u64_le(&secrets->out, open.user.id.value);
-    writer_blob(&secrets->out, open.user.secret_key);
-    explicit_bzero(&scratch, sizeof(scratch));
-    secrets->count++;
-    return secrets->status == STATUS_OK && secrets->out.used_bytes < ANSWER_BYTES;
-}
-
-static bool instance_visit(void *context, const struct meta_row *row, UNUSED struct bytes encoded)
-{
-    struct secrets *secrets = (struct secrets *)context;
-    struct seal_row_scratch scratch;
-    struct meta_row open = *row;
-
-    secrets->status = seal_keeper_open(secrets->node->keeper, &open, &scratch);
-    const struct meta_receipt_key *key = backup_recall_key(open.instance.receipt_keys);
-    writer_u64_le(&secrets->out, open.instance.id.value | BACKUP_KEY_BIT);
-    writer_blob(&secrets->out, bytes_make(key->key, key->id == 0 ? 0 : sizeof(key->key)));
-    explicit_bzero(&scratch, sizeof(scratch));
-    explicit_bzero(&open, sizeof(open));
-    return secrets->status == STATUS_OK && secrets->out.used_bytes < ANSWER_BYTES;
-}
-
-static MUST_USE enum status answer_encode(struct secrets *secrets, const struct backup_ask *ask)
-{
-    struct store *store = secrets->node->store;
     struct backup_counters counters;
-    uint64_t a = ask->after_user + 1, b = 0;
-    bool is_done;
 
-    TRY(store_count_get(store, BYTES_LITERAL("topic"), &counters.topic_max));
-    TRY(store_count_get(store, BYTES_LITERAL("group"), &counters.group_max));
+    TRY(store_count_get(secrets->store, BYTES_LITERAL("topic"), &counters.topic_max));
+    TRY(store_count_get(secrets->store, BYTES_LITERAL("group"), &counters.group_max));
     writer_bytes(&secrets->out, BACKUP_BYTES(counters));
-    if (ask->with_secrets != BACKUP_NO_SECRETS)
-        TRY(store_each(store, META_TABLE_USER, &a, &b, user_visit, secrets, &is_done));
-    TRY(secrets->status);
-    a = ask->after_user < BACKUP_KEY_BIT ? 1 : ask->after_user - BACKUP_KEY_BIT + 1;
-    b = 0;
-    if (ask->with_secrets == BACKUP_ALL_SECRETS && secrets->out.used_bytes < ANSWER_BYTES)
-        TRY(store_each(store, META_TABLE_INSTANCE, &a, &b, instance_visit, secrets, &is_done));
-    TRY(secrets->status);
-    return writer_done(&secrets->out);
+    return secret_list_page(secrets);
 }
 
 static void note(struct metadata_node *node, const struct tls_peer *peer, uint32_t secret_count)
@@ -84,12 +35,14 @@ static void serve(struct rpc_request *request, void *context)
         service_refuse(node, request, STATUS_INVALID);
         return;
     }
-    size_t size_bytes = ANSWER_BYTES + META_ROW_BYTES_MAX;
-    struct secrets secrets = { .node = node,
+    size_t size_bytes = SECRET_LIST_PAGE_BYTES + META_ROW_BYTES_MAX;
+    struct secret_list secrets = { .keeper = node->keeper,
+        .store = node->store,
+        .ask = ask,
         .out = writer_make(mem_alloc(node->env->mem, size_bytes), size_bytes) };
-    enum status status = answer_encode(&secrets, &ask);
-    if (status == STATUS_OK && (ask.after_user == 0 || secrets.count > 0))
-        note(node, &request->peer, secrets.count);
+    enum status status = answer_encode(&secrets);
+    if (status == STATUS_OK && (ask.after_user == 0 || secrets.user_count > 0))
+        note(node, &request->peer, secrets.user_count);
     rpc_request_answer(
         request, status, status == STATUS_OK ? writer_slice(&secrets.out) : BYTES_NONE);
     explicit_bzero(secrets.out.base, size_bytes);

@@ -225,3 +225,49 @@ const struct seal_key *seal_file_find(const struct seal_file *file, uint64_t fin
             return &file->keys[i];
     return NULL;
 }
+
+/* ---- the secrets of a backup ----------------------------------------------------------------- */
+
+struct backup_purpose {
+    char text[7];
+    struct uuid cluster;
+};
+
+static struct backup_purpose backup_purpose_of(struct uuid cluster)
+{
+    return (struct backup_purpose){ { 'b', 'a', 'c', 'k', 'u', 'p', '/' }, cluster };
+}
+
+void seal_salted_derive(struct env *env, struct bytes passphrase, struct seal_salted *out)
+{
+    env_secret(env, out->salt, sizeof(out->salt));
+    seal_key_derive(passphrase, out->salt, &out->key);
+}
+
+struct bytes seal_backup_wrap(
+    struct env *env, const struct seal_salted *key, struct uuid cluster, struct bytes secrets)
+{
+    size_t size_bytes = SEAL_SALT_BYTES + SEAL_OVERHEAD_BYTES + secrets.size_bytes;
+    struct writer out = writer_make(mem_alloc(env->mem, size_bytes), size_bytes);
+    const struct backup_purpose purpose = backup_purpose_of(cluster);
+
+    writer_copy(&out, key->salt, sizeof(key->salt));
+    seal_wrap(env, &key->key, bytes_make(&purpose, sizeof(purpose)), secrets, &out);
+    ASSERT(!out.failed);
+    return writer_slice(&out);
+}
+
+enum status seal_backup_unwrap(
+    struct bytes passphrase, struct uuid cluster, struct bytes sealed, struct writer *out)
+{
+    const struct backup_purpose purpose = backup_purpose_of(cluster);
+    struct seal_key key;
+
+    if (sealed.size_bytes < SEAL_SALT_BYTES)
+        return STATUS_CORRUPT;
+    seal_key_derive(passphrase, sealed.base, &key);
+    enum status status = seal_unwrap(
+        &key, bytes_make(&purpose, sizeof(purpose)), bytes_after(sealed, SEAL_SALT_BYTES), out);
+    explicit_bzero(&key, sizeof(key));
+    return status;
+}

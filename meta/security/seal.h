@@ -24,6 +24,7 @@
 
 #include "base/env.h"
 #include "base/writer.h"
+#include "net/proto/ids.h"
 
 #define SEAL_KEY_BYTES        32
 #define SEAL_SALT_BYTES       16
@@ -59,6 +60,21 @@ MUST_USE enum status seal_unwrap(
     const struct seal_key *key, struct bytes purpose, struct bytes sealed, struct writer *out);
 /* The fingerprint of the key that would open them; 0: they are no sealed bytes. */
 uint64_t seal_fingerprint(struct bytes sealed);
+
+/* The key that a passphrase gives, with the salt that is stored beside what it seals. */
+struct seal_salted {
+    uint8_t salt[SEAL_SALT_BYTES];
+    struct seal_key key;
+};
+
+void seal_salted_derive(struct env *env, struct bytes passphrase, struct seal_salted *out);
+/* The secrets of a backup are the salt, and then sealed bytes for the purpose "backup/" and the
+ * cluster's uuid. The result is from env->mem. */
+struct bytes seal_backup_wrap(
+    struct env *env, const struct seal_salted *key, struct uuid cluster, struct bytes secrets);
+/* Works as seal_unwrap(). DENIED: it is another passphrase. */
+MUST_USE enum status seal_backup_unwrap(
+    struct bytes passphrase, struct uuid cluster, struct bytes sealed, struct writer *out);
 
 /* Appends a permit with which the secrets that were sealed for `origin` open in `instance`. */
 void seal_permit_make(

@@ -472,6 +472,19 @@ enum status seal_keeper_open(
     return STATUS_OK;
 }
 
+#define POINT_KEY_PURPOSE BYTES_LITERAL("points")
+
+enum status seal_keeper_point_key(struct seal_keeper *keeper, struct seal_salted *out)
+{
+    struct writer open = writer_make(out, sizeof(*out));
+    struct store *store = keeper->options.store;
+    struct bytes sealed;
+
+    TRY(store_item_get(store, store_scratch(store), STORE_KIND_POINT_KEY, 0, &sealed));
+    const struct seal_key *key = seal_file_find(&keeper->file, seal_fingerprint(sealed));
+    return key == NULL ? STATUS_UNAVAILABLE : seal_unwrap(key, POINT_KEY_PURPOSE, sealed, &open);
+}
+
 struct permits {
     const struct seal_key *key;
     uint64_t target;
@@ -512,8 +525,13 @@ enum status seal_keeper_prepare(
 {
     struct seal_keeper *keeper = (struct seal_keeper *)context;
     struct meta_row *row = &command->row;
+    bool has_point_key = command->type == META_BUCKET_SET && command->payload.size_bytes > 0;
 
-    if (!meta_row_has_secrets(row) && command->type != META_USERS_MOVE) {
+    if (has_point_key && command->payload.size_bytes != sizeof(struct seal_salted)) {
+        *why = "the key of the restore points is invalid";
+        return STATUS_INVALID;
+    }
+    if (!meta_row_has_secrets(row) && command->type != META_USERS_MOVE && !has_point_key) {
         meta_row_hide_secrets(row); /* sealed bytes are no caller's to bring */
         return STATUS_OK;
     }
@@ -524,8 +542,14 @@ enum status seal_keeper_prepare(
     const struct seal_key *key = seal_keeper_key(keeper);
     if (key != NULL && command->type == META_USERS_MOVE)
         return add_permits(keeper, key, command, why);
-    if (key != NULL)
+    if (key != NULL && has_point_key) {
+        struct writer out = writer_make(scratch->bytes, sizeof(scratch->bytes));
+
+        seal_wrap(keeper->env, key, POINT_KEY_PURPOSE, command->payload, &out);
+        command->payload = writer_slice(&out);
+    } else if (key != NULL) {
         seal_row_wrap(keeper->env, key, row, scratch);
+    }
     if (key != NULL || BUG(keeper->env, plain_until_key))
         return STATUS_OK;
     *why =

@@ -32,6 +32,8 @@ bool seal_keeper_is_missing(struct seal_keeper *keeper);
  * without secrets, a user disabled. */
 MUST_USE enum status seal_keeper_open(
     struct seal_keeper *keeper, struct meta_row *row, struct seal_row_scratch *scratch);
+/* Opens the key that encrypts the secrets of restore points. NOT_FOUND: there is none. */
+MUST_USE enum status seal_keeper_point_key(struct seal_keeper *keeper, struct seal_salted *out);
 
 /* ---- for the rest of the node ---------------------------------------------------------------- */
 

@@ -1,7 +1,7 @@
 # The vocabulary that peers share: what is on the wire and on disk at once.
 tide_library(tide_proto SOURCES block.c storage.c member.c meta.c meta_row.c record.c record_message.c
         ask.c group.c loss.c
-        bill.c bucket.c capacity.c copies.c delay_levels.c disk.c enrol.c events.c fields.c operator_message.c operators.c own_users.c pool.c probe.c quota.c shard_report.c space.c voters.c
+        bill.c bucket.c capacity.c catalog.c copies.c delay_levels.c disk.c enrol.c events.c fields.c operator_message.c operators.c own_users.c point.c pool.c probe.c quota.c shard_report.c space.c voters.c
         access_*.c filter*.c growth.c layout.c lite.c mirror_state.c networks.c
         topic_clients.c topic_rates.c transaction.c upload.c witness.c
     USES tide_base)
@@ -28,7 +28,7 @@ tide_fuzz(fuzz_search SOURCES fuzz/fuzz_search.c CORPUS fuzz/corpus_search USES 
 
 tide_test(record_tests SOURCES tests/test_record.c tests/test_record_message.c tests/test_record_timer.c USES tide_proto)
 tide_test(transaction_tests SOURCES tests/test_transaction.c USES tide_proto)
-tide_test(bucket_proto_tests SOURCES tests/test_bucket.c USES tide_proto)
+tide_test(bucket_proto_tests SOURCES tests/test_bucket.c tests/test_point.c USES tide_proto)
 tide_fuzz(fuzz_record SOURCES fuzz/fuzz_record.c CORPUS fuzz/corpus_record USES tide_proto)
 tide_test(proto_tests SOURCES tests/test_access_rule.c tests/test_bill.c tests/test_block.c tests/test_copies.c tests/test_delay_levels.c tests/test_disk.c disk.c tests/test_events.c tests/test_enrol.c tests/test_fields.c tests/test_probe.c tests/test_shard_report.c tests/test_space.c tests/test_storage.c tests/test_topic_rates.c USES tide_proto)
 tide_test(meta_proto_tests SOURCES tests/test_meta.c tests/test_format.c tests/test_capacity.c tests/test_operators.c tests/test_pool.c tests/test_quota.c tests/test_voters.c tests/test_witness.c USES tide_proto)

@@ -3,6 +3,7 @@
 #include "net/proto/bucket.h"
 
 #include "base/text.h"
+#include "net/proto/format.h"
 
 #define DIGITS       "0123456789"
 #define LOWER_CASE   "abcdefghijklmnopqrstuvwxyz"
@@ -18,8 +19,9 @@ static const size_t text_positions[] = {
     offsetof(struct bucket_settings, ca_file),
     offsetof(struct bucket_settings, kms_key),
 };
-_Static_assert(ARRAY_COUNT(text_positions) * (BUCKET_TEXT_BYTES + 1) + 2 + 3 * sizeof(uint64_t) <=
-                   BUCKET_SETTINGS_BYTES,
+_Static_assert(
+    (ARRAY_COUNT(text_positions) + 1) * (BUCKET_TEXT_BYTES + 1) + 2 + 5 * sizeof(uint64_t) <=
+        BUCKET_SETTINGS_BYTES,
     "the longest settings fit");
 
 static bool has_only(const char *text, const char *allowed)
@@ -116,7 +118,22 @@ const char *bucket_url_parse(const char *text, struct bucket_url *out)
     return problem;
 }
 
-bool bucket_url_has_plain_name(const struct bucket_url *url)
+const char *bucket_proxy_check(const char *text)
+{
+    const size_t scheme_bytes = strlen("http://");
+    struct bytes authority;
+
+    if (strncmp(text, "http://", scheme_bytes) != 0 ||
+        authority_parse(text + scheme_bytes, &authority) != NULL)
+        return "the proxy must have the form http://HOST:PORT, without a user or a password";
+    const char *rest = text + scheme_bytes + authority.size_bytes, *port = strrchr(text, ':');
+    if (rest[rest[0] == '/'] != 0 || port < text + scheme_bytes || strchr(port, ']') != NULL)
+        return "the proxy must have a port and no path, as in http://proxy.example.com:3128";
+    return NULL;
+}
+
+/* Returns true if the name follows Amazon's rules. */
+static bool has_plain_name(const struct bucket_url *url)
 {
     const char *name = (const char *)url->name.base;
     size_t name_bytes = url->name.size_bytes;
@@ -124,6 +141,19 @@ bool bucket_url_has_plain_name(const struct bucket_url *url)
     return name_bytes >= 3 && name_bytes <= 63 &&
            strspn(name, LOWER_CASE DIGITS ".-") == name_bytes && strchr(".-", name[0]) == NULL &&
            strchr(".-", name[name_bytes - 1]) == NULL;
+}
+
+static bool has_extension(const struct bucket_settings *settings)
+{
+    return settings->proxy[0] != 0 || settings->within_ms != 0 || settings->upload_rate != 0;
+}
+
+uint32_t bucket_settings_format(const struct bucket_settings *settings)
+{
+    struct bucket_url url;
+    bool is_plain = bucket_url_parse(settings->url, &url) == NULL && has_plain_name(&url);
+
+    return is_plain && !has_extension(settings) ? FORMAT_COLD : FORMAT_CUSTODY;
 }
 
 void bucket_rules_text(uint64_t expiry_days, uint64_t archive_days, char out[BUCKET_REASON_BYTES])
@@ -159,8 +189,12 @@ const char *bucket_settings_check(const struct bucket_settings *settings)
             return "each setting must be at most 255 bytes of UTF-8 without control characters";
     }
     const char *problem = bucket_url_parse(settings->url, &url);
+    if (problem == NULL && settings->proxy[0] != 0)
+        problem = bucket_proxy_check(is_clean_text(settings->proxy) ? settings->proxy : "");
     if (problem != NULL)
         return problem;
+    if (settings->upload_rate != 0 && settings->upload_rate < BUCKET_RATE_MIN)
+        return "the upload rate must be at least 64KiB, or 0 for no limit";
     if (settings->style > BUCKET_STYLE_VIRTUAL_HOST)
         return "the addressing style is unknown";
     const char *host = (const char *)url.authority.base;
@@ -198,6 +232,11 @@ void bucket_settings_encode(struct writer *out, const struct bucket_settings *se
     writer_u64_le(out, settings->keep_local_ms);
     writer_u64_le(out, settings->grace_ms);
     writer_u64_le(out, settings->generation);
+    if (!has_extension(settings))
+        return;
+    writer_blob(out, bytes_from_text(settings->proxy));
+    writer_u64_le(out, settings->within_ms);
+    writer_u64_le(out, settings->upload_rate);
 }
 
 static enum status read_text(struct reader *in, char *out, size_t out_bytes)
@@ -222,6 +261,13 @@ enum status bucket_settings_decode(struct bytes in, struct bucket_settings *out)
     TRY(reader_u64_le(&reader, &settings.keep_local_ms));
     TRY(reader_u64_le(&reader, &settings.grace_ms));
     TRY(reader_u64_le(&reader, &settings.generation));
+    if (reader_left(&reader) != 0) {
+        TRY(read_text(&reader, settings.proxy, sizeof(settings.proxy)));
+        TRY(reader_u64_le(&reader, &settings.within_ms));
+        TRY(reader_u64_le(&reader, &settings.upload_rate));
+        if (!has_extension(&settings))
+            return STATUS_INVALID;
+    }
     if (reader_left(&reader) != 0 || bucket_settings_check(&settings) != NULL)
         return STATUS_INVALID;
     memcpy(out, &settings, sizeof(settings));

@@ -7,8 +7,9 @@
 #include "base/writer.h"
 
 #define BUCKET_TEXT_BYTES     256u /* with the terminator */
-#define BUCKET_SETTINGS_BYTES 1600u
+#define BUCKET_SETTINGS_BYTES 1900u
 #define BUCKET_REASON_BYTES   400u
+#define BUCKET_RATE_MIN       KIB(64)
 
 enum bucket_style { BUCKET_STYLE_PATH, BUCKET_STYLE_VIRTUAL_HOST };
 enum bucket_encryption { BUCKET_ENCRYPTION_DEFAULT, BUCKET_ENCRYPTION_S3, BUCKET_ENCRYPTION_KMS };
@@ -25,6 +26,10 @@ struct bucket_settings {
     uint64_t keep_local_ms;
     uint64_t grace_ms;   /* how long an object stays after it is no longer needed */
     uint64_t generation; /* random and not 0; the bucket's owner marker must have the same */
+    /* These need format 22. They are encoded only if one of them is set. */
+    char proxy[BUCKET_TEXT_BYTES]; /* http://HOST:PORT, or empty */
+    uint64_t within_ms;            /* the age that the newest restore point may reach; 0: any */
+    uint64_t upload_rate;          /* bytes a second of each node; 0: no limit */
 };
 
 /* The parts of a URL. They are borrowed from it. */
@@ -35,11 +40,12 @@ struct bucket_url {
     struct bytes prefix; /* without a slash at either end; may be empty */
 };
 
-/* These two return NULL, or a sentence that says what is wrong and repeats none of the input. */
+/* These three return NULL, or a sentence that says what is wrong and repeats none of the input. */
+const char *bucket_proxy_check(const char *text);
 const char *bucket_url_parse(const char *text, struct bucket_url *out);
 const char *bucket_settings_check(const struct bucket_settings *settings);
-/* Returns true if the name follows Amazon's rules. Formats before 22 allow no other. */
-bool bucket_url_has_plain_name(const struct bucket_url *url);
+/* Returns the lowest format of a cluster that can have these valid settings. */
+uint32_t bucket_settings_format(const struct bucket_settings *settings);
 
 #define BUCKET_DAY_SECONDS UINT64_C(86400)
 #define BUCKET_RULES_TEXT  "A lifecycle rule of the bucket"

@@ -23,7 +23,7 @@
 #define FORMAT_GROWTH      19u /* instances get more shards, and topics their own retention */
 #define FORMAT_COLD        20u /* sealed segments move to a bucket */
 #define FORMAT_LOSSES      21u /* groups count the messages that they lose */
-#define FORMAT_CUSTODY     22u /* shards know which deliveries have ended without an answer */
+#define FORMAT_CUSTODY     22u /* shards try suspect messages alone, and the bucket has points */
 /* To test upgrades there is a made-up next format, with a command, a field and a record of its own.
  * Builds with TIDE_NEXT_VERSION or with planted bugs have it. */
 #ifdef TIDE_NEXT_FORMAT

@@ -58,6 +58,12 @@ static const struct field cluster_fields[] = {
     { "numbering_id", FIELD_U64, AT(cluster.numbering_id), 0, 14 },
     { "bucket", FIELD_BLOB, AT(cluster.bucket), BUCKET_SETTINGS_BYTES, 20 },
     { "detach_index", FIELD_U64, AT(cluster.detach_index), 0, 20 },
+    { "has_point_key", FIELD_BOOL, AT(cluster.has_point_key), 0, 22 },
+    { "point_index", FIELD_U64, AT(cluster.point.index), 0, 22 },
+    { "point_ms", FIELD_U64, AT(cluster.point.time_ms), 0, 22 },
+    { "point_prior_ms", FIELD_U64, AT(cluster.point.prior_ms), 0, 22 },
+    { "point_due_ms", FIELD_U64, AT(cluster.point.due_ms), 0, 22 },
+    { "point_has_secrets", FIELD_BOOL, AT(cluster.point.has_secrets), 0, 22 },
 };
 
 static const struct field node_fields[] = {

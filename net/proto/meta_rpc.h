@@ -107,6 +107,15 @@ enum meta_spare { META_SPARE_UNSET = 0, META_SPARE_ON = 1, META_SPARE_OFF = 2 };
 enum meta_switch { META_SWITCH_UNSET = 0, META_SWITCH_ON = 1, META_SWITCH_OFF = 2 };
 enum meta_retry { META_RETRY_LADDER = 0, META_RETRY_EXPONENTIAL = 1, META_RETRY_FIXED = 2 };
 
+/* The newest restore point in the bucket (point.h). The times are cluster times. */
+struct meta_point {
+    uint64_t index;    /* of its manifest; 0: there is none */
+    uint64_t time_ms;  /* It has all that was confirmed before. */
+    uint64_t prior_ms; /* the same of the point before it, or 0 */
+    uint64_t due_ms;   /* when the leader began the first point */
+    bool has_secrets;
+};
+
 struct meta_cluster {
     struct uuid uuid;
     uint64_t created_ms;
@@ -129,6 +138,8 @@ struct meta_cluster {
     uint64_t numbering_id;
     struct bytes bucket;   /* its encoded settings, see bucket.h; empty: there is none */
     uint64_t detach_index; /* of the command that began to detach it; 0: it stays */
+    bool has_point_key;    /* An operator has supplied a passphrase for the points' secrets. */
+    struct meta_point point;
 };
 #define META_REGION_DEFAULT "local"
 

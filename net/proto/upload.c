@@ -1,3 +1,4 @@
+/* See upload.h. */
 #include "net/proto/upload.h"
 
 #include "base/text.h"

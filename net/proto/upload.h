@@ -2,9 +2,7 @@
  * sent as they lie in memory: little endian, and without padding. */
 #pragma once
 
-#include <assert.h>
-
-#include "base/base.h"
+#include "net/proto/limits.h"
 
 #define UPLOAD_INDEX_BYTES_MAX MIB(16)
 
@@ -47,7 +45,20 @@ struct upload_name {
 };
 static_assert(sizeof(struct upload_name) == 40, "it has no padding");
 
+/* All tails of a segment (point.h) share this name. */
+static inline struct upload_name upload_name_of_tails(
+    uint64_t shard, uint64_t epoch, uint32_t seq, uint64_t base)
+{
+    return (struct upload_name){ .shard = shard, .epoch = epoch, .end = base + 1, .seq = seq };
+}
+
+static inline bool upload_name_is_tails(const struct upload_name *name)
+{
+    return name->id == 0 && name->version == 0;
+}
+
 /* The payload of UPLOADS_JUDGE is a list of names. The answer's text has one letter for each. */
 #define UPLOAD_JUDGED_MAX 80u
 #define UPLOAD_KEPT       'k'
 #define UPLOAD_OBSOLETE   'o'
+#define UPLOAD_EXPIRED    'e' /* obsolete because of a trim; from format 22 on */

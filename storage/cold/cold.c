@@ -101,14 +101,19 @@ void cold_back_off(const struct cold *cold, struct segment *segment)
         plan->failure_count++;
 }
 
-void cold_command(struct cold *cold, struct meta_client_call *call, meta_client_cb done)
+void cold_call(struct cold *cold, struct meta_client_call *call, meta_client_cb done)
 {
-    call->method = META_COMMAND;
-    call->command.owner.node = cold->node;
     call->deadline_ns = env_now_ns(cold->env) + COMMAND_MS * UINT64_C(1000000);
     call->done = done;
     call->context = cold;
     meta_client_call(witness_of(cold)->meta, call);
+}
+
+void cold_command(struct cold *cold, struct meta_client_call *call, meta_client_cb done)
+{
+    call->method = META_COMMAND;
+    call->command.owner.node = cold->node;
+    cold_call(cold, call, done);
 }
 
 static void on_told(struct meta_client_call *call)
@@ -229,6 +234,7 @@ void cold_on_row(struct cold *cold, const struct meta_row *row)
     if (cold->detach_index != 0 && row->cluster.bucket.size_bytes == 0)
         cold->has_uploads = false; /* The last tick saw uploads that the detach has ended. */
     cold->detach_index = row->cluster.detach_index;
+    cold->point = row->cluster.point;
     uint64_t hash = checksum_xxh3(row->cluster.bucket);
     uint64_t url_hash = checksum_xxh3(bytes_from_text(cold->settings.url));
     if (bucket_settings_decode(row->cluster.bucket, &cold->settings) != STATUS_OK)
@@ -321,12 +327,15 @@ struct cold *cold_create(struct segment_store *store, const struct storage_confi
 
 void cold_start(struct cold *cold, struct storage_meta_client *meta, struct rpc_server *server)
 {
-    const uint32_t operators = 1u << TLS_ROLE_OPERATOR;
+    const uint32_t operators = 1u << TLS_ROLE_OPERATOR, voters = 1u << TLS_ROLE_META;
 
     cold->meta = meta;
     rpc_server_handle(server, BUCKET_PROBE, operators, cold_probe_on_request, cold);
     rpc_server_handle(server, BUCKET_CLAIM, operators, cold_probe_on_request, cold);
-    rpc_server_handle(server, BUCKET_STATE, operators | 1u << TLS_ROLE_META, on_state, cold);
+    rpc_server_handle(server, BUCKET_STATE, operators | voters, on_state, cold);
+    rpc_server_handle(server, POINT_LENGTH, voters, cold_point_on_length, cold);
+    rpc_server_handle(server, POINT_SAVE, voters, cold_tail_on_save, cold);
+    rpc_server_handle(server, POINT_PUT, voters, cold_point_on_put, cold);
     begin_ticks(cold);
 }
 
@@ -337,6 +346,7 @@ void cold_close(struct cold *cold, void (*closed)(void *context), void *context)
     env_timer_stop(cold->env, &cold->timer);
     cold_read_resume(cold);
     cold_probe_close(cold);
+    cold_point_close(cold);
     s3_client_close(cold->link.s3, closed, context);
 }
 
@@ -346,6 +356,7 @@ void cold_destroy(struct cold *cold)
     ASSERT(cold->probe == NULL);
     cold_upload_free(cold);
     cold_audit_free(cold);
+    cold_point_free(cold);
     cold_cache_destroy(cold->cache);
     mem_free(cold->env->mem, cold->sweep);
     mem_free(cold->env->mem, cold->live_nodes);

@@ -5,6 +5,7 @@
  *   cold_read.c     any replica answers reads from the bucket
  *   cold_audit.c    finds damaged objects
  *   cold_sweep.c    one node deletes obsolete objects
+ *   cold_point.c    stores the manifests of restore points, and cold_tail.c their newest blocks
  *
  * Invariants:
  *  1. A replica drops blocks only after the upload is committed, its locator is durable, and

@@ -264,7 +264,7 @@ void cold_audit_tick(struct cold *cold)
     cold->audited_ms = time_ms;
 }
 
-void cold_audit_doubt(struct cold *cold, const struct upload_name *name)
+void cold_audit_after_failure(struct cold *cold, const struct upload_name *name)
 {
     struct segment *segment = cold_segment(cold, name);
 

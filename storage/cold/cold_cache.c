@@ -129,7 +129,7 @@ static void on_download(struct s3_call *call)
 
     if (is_open && call->status == STATUS_UNAVAILABLE &&
         call->outcome.fault != BUCKET_FAULT_THROTTLED)
-        cold_audit_doubt(cache->cold, &download->name);
+        cold_audit_after_failure(cache->cold, &download->name);
     for (uint32_t i = 0; i < download->count; i++)
         settle(download, download->entries[i]);
     cache->loading_bytes -= call->size_bytes;

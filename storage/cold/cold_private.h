@@ -6,6 +6,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "net/proto/format.h"
+#include "net/proto/point.h"
 #include "storage/cold/cold.h"
 #include "storage/cold/core/cold_layout.h"
 #include "storage/s3/s3_client.h"
@@ -98,6 +99,34 @@ struct cold_verify {
 /* Sets the task's `on_failure`. */
 void cold_verify_start(struct cold_verify *verify);
 
+/* ---- cold_point.c: the work that the metadata leader asks for -------------------------------- */
+
+/* An errand ends at the first failure of the bucket, so that the leader can ask another node. */
+struct cold_errand {
+    struct cold_task task;
+    struct rpc_request *request; /* NULL: it has been answered */
+    uint64_t generation;
+    bool is_cancelled;
+    struct segment_id segment; /* of a POINT_SAVE */
+    uint8_t *object;           /* owned */
+    size_t object_bytes;
+    void *list; /* owned; for the caller's use */
+    void (*stored)(struct cold_errand *errand);
+    struct cold_errand *prev, *next;
+};
+
+/* Allocates `size_bytes` that begin with an errand. Returns NULL if it has refused the request. */
+void *cold_errand_begin(
+    struct cold *cold, struct rpc_request *request, uint64_t generation, size_t size_bytes);
+/* Writes `object` under the key in the task's call, and reads it back. */
+void cold_errand_store(struct cold_errand *errand, void (*stored)(struct cold_errand *errand));
+void cold_errand_end(struct cold_errand *errand, enum status status);
+void cold_point_on_length(struct rpc_request *request, void *context);
+void cold_point_on_put(struct rpc_request *request, void *context);
+void cold_tail_on_save(struct rpc_request *request, void *context);
+void cold_point_close(struct cold *cold);
+void cold_point_free(struct cold *cold);
+
 /* ---- cold.c ---------------------------------------------------------------------------------- */
 
 struct cold {
@@ -108,6 +137,7 @@ struct cold {
     struct uuid cluster, node;
     struct bucket_settings settings; /* its generation is 0 if there is no bucket */
     uint64_t settings_hash, detach_index;
+    struct meta_point point;
     struct uuid *live_nodes;
     uint32_t live_count;
     uint64_t highest_index; /* that the watch has reached */
@@ -123,6 +153,7 @@ struct cold {
     struct cold_audit *audits;
     struct cold_sweep *sweep;
     struct cold_probe *probe;
+    struct cold_errand *errands;
     struct cold_cache *cache;
     struct cold_read *reads;
     struct env_timer timer;
@@ -148,6 +179,7 @@ struct upload_name cold_name(const struct segment *segment, const struct upload 
 struct segment *cold_segment(const struct cold *cold, const struct upload_name *name);
 /* Postpones the segment's next upload or audit, for longer after each failure. */
 void cold_back_off(const struct cold *cold, struct segment *segment);
+void cold_call(struct cold *cold, struct meta_client_call *call, meta_client_cb done);
 void cold_command(struct cold *cold, struct meta_client_call *call, meta_client_cb done);
 /* Sends a command about the segment, unless one was sent lately or too many are in flight. The
  * caller repeats it until the rows show its effect. */
@@ -163,7 +195,7 @@ void cold_audit_tick(struct cold *cold);
  * `is_moved`, the uploads of dropped segments are checked too. */
 void cold_audit_suspect(struct cold *cold, bool is_moved);
 /* A download has failed. An audit finds out whether the object or the bucket is the cause. */
-void cold_audit_doubt(struct cold *cold, const struct upload_name *name);
+void cold_audit_after_failure(struct cold *cold, const struct upload_name *name);
 void cold_audit_free(struct cold *cold);
 void cold_drop_tick(struct cold *cold);
 void cold_sweep_tick(struct cold *cold);

@@ -4,13 +4,18 @@
  *
  * The first sweep that finds an upload obsolete *condemns* it, by writing an object whose key has
  * the time. A sweep after the grace period asks the leader again, and deletes it. So the grace
- * period survives restarts, and needs no state outside the bucket. */
+ * period survives restarts, and needs no state outside the bucket.
+ *
+ * A deletion also waits until two restore points have begun after the condemnation, because neither
+ * of them can need the upload. Retention waits for them only for a limited time. */
 #include "storage/cold/cold_private.h"
 
 #define LANES          8u
 #define BATCH_KEYS_MAX 1000u
 #define SWEEPS_A_GRACE 4u
 #define PERIOD_MS_MAX  21600000u
+#define EXPIRED_MS     3600000u /* that limited time */
+#define CLOCKS_MS      1000u    /* by which this node's cluster time may be behind the leader's */
 
 struct cold_sweep {
     struct cold_task lanes[LANES]; /* The first also lists, and reads the marker. */
@@ -24,7 +29,8 @@ struct cold_sweep {
     struct upload_name names[UPLOAD_JUDGED_MAX];
     uint32_t name_count;
     struct cold_key condemned; /* the last condemnation; its upload may span several batches */
-    struct meta_client_call judge;
+    struct meta_client_call judge, hurry;
+    bool is_hurrying;
 };
 
 static void list(struct cold *cold);
@@ -92,6 +98,30 @@ static void on_marker(struct cold_task *task)
         lane_step(&sweep->lanes[i]);
 }
 
+static void on_hurried(struct meta_client_call *call)
+{
+    CONTAINER_OF(call, struct cold_sweep, hurry)->is_hurrying = false;
+}
+
+/* Returns true if no restore point needs the upload. Otherwise it asks for newer points. */
+static bool is_unneeded(struct cold *cold, uint64_t time_ms, uint8_t verdict)
+{
+    struct cold_sweep *sweep = cold->sweep;
+    uint64_t condemned_ms = sweep->condemned.number, prior_ms = cold->point.prior_ms;
+
+    if (cold->store->format < FORMAT_CUSTODY || BUG(cold->env, manifest_names_deleted) ||
+        (prior_ms > condemned_ms + CLOCKS_MS && prior_ms <= time_ms + CLOCKS_MS) ||
+        (verdict == UPLOAD_EXPIRED &&
+            time_ms - condemned_ms - cold->settings.grace_ms > EXPIRED_MS))
+        return true;
+    if (!sweep->is_hurrying) {
+        sweep->is_hurrying = true;
+        sweep->hurry = (struct meta_client_call){ .method = POINT_WANTED };
+        cold_call(cold, &sweep->hurry, on_hurried);
+    }
+    return false;
+}
+
 /* Replaces the listed keys by those that have to be written or deleted. */
 static void plan(struct cold *cold, const uint8_t *verdicts)
 {
@@ -107,7 +137,7 @@ static void plan(struct cold *cold, const uint8_t *verdicts)
         name += !is_same(&key.name, &sweep->names[name]);
         /* The verdict about another upload must never delete this object. */
         ASSERT(name < sweep->name_count && is_same(&key.name, &sweep->names[name]));
-        if (verdicts[name] != UPLOAD_OBSOLETE) {
+        if (verdicts[name] != UPLOAD_OBSOLETE && verdicts[name] != UPLOAD_EXPIRED) {
             /* A copy of the cluster may have condemned it. That must not use up its grace. */
             sweep->is_deletion[count] = true;
             if (key.kind == COLD_CONDEMNED)
@@ -119,7 +149,8 @@ static void plan(struct cold *cold, const uint8_t *verdicts)
         if (is_first)
             sweep->condemned = key;
         uint64_t age_ms = time_ms - u64_min(time_ms, sweep->condemned.number);
-        if (condemns || age_ms > cold->settings.grace_ms) {
+        if (condemns ||
+            (age_ms > cold->settings.grace_ms && is_unneeded(cold, time_ms, verdicts[name]))) {
             sweep->is_deletion[count] = !condemns;
             sweep->keys[count++] = key;
         }

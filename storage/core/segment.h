@@ -36,6 +36,8 @@ struct segment_cold_plan {
     uint64_t checked_ms; /* when an audit last found no damage */
     uint64_t proof_ms;   /* since when a drop waits for a full read; 0: it does not */
     uint64_t alone_ms;   /* when repair last found no replica that has blocks of it */
+    /* This node has verified the tails up to `tail_end`, from `tail_ms` on, in that generation. */
+    uint64_t tail_end, tail_ms, tail_generation;
     /* These two are cluster times. */
     uint64_t read_ms;      /* when this node last began a full read that found no damage */
     uint64_t requested_ms; /* when an operator last asked for an audit */

@@ -11,6 +11,7 @@
 #define BACKOFF_MS_MIN           100u
 #define BACKOFF_THROTTLED_MS_MIN 500u
 #define BACKOFF_MS_MAX           5000u
+#define UNPACED_BYTES_MAX        256u
 
 enum { WAITING, READING_KEYS, SENDING };
 
@@ -32,6 +33,7 @@ struct operation {
     uint64_t keys_version;     /* of the keyring at the last attempt */
     uint64_t rejected_version; /* of credentials that the server has rejected, or 0 */
     bool uses_fallback, is_fallback_rejected;
+    bool is_extended;     /* Its deadline was moved for a source of credentials. */
     struct s3_page *page; /* LIST */
     struct s3_request request;
 };
@@ -42,6 +44,7 @@ struct s3_client {
     struct bucket_settings settings;
     struct s3_keyring keyring;
     struct operation *operations;
+    uint64_t paced_ns; /* The upload rate allows the next large PUT from then on. */
     struct env_timer close_timer;
     void (*closed)(void *context); /* set while the client is closing */
     void *closed_context;
@@ -120,6 +123,8 @@ static void operation_on_failure(struct operation *op, enum s3_verdict verdict)
     op->client->counts->failed_count++;
     if (fault == BUCKET_FAULT_CREDENTIALS || fault == BUCKET_FAULT_DENIED) {
         op->rejected_version = op->keys_version;
+        op->client->keyring.is_rejected |=
+            !op->uses_fallback && op->keys_version == op->client->keyring.version;
         op->is_fallback_rejected |= op->uses_fallback;
         operation_require_read(op);
         operation_move(op, WAITING, 0);
@@ -195,6 +200,8 @@ static void operation_attempt(struct operation *op)
     struct s3_keyring *keyring = &client->keyring;
     uint64_t now_ms = env_now_ms(client->env);
 
+    if (s3_keyring_expire(keyring))
+        operation_require_read(op);
     if (keyring->read_count < op->read_count_min ||
         (!keyring->has_current && keyring->problem == NULL)) {
         operation_move(op, READING_KEYS, UINT64_MAX);
@@ -220,6 +227,14 @@ static void operation_attempt(struct operation *op)
     env_http_submit(client->env, &op->request.http, on_response);
 }
 
+/* A source has a timeout of its own, and then says what is wrong. */
+static void operation_extend(struct operation *op)
+{
+    op->is_extended = true;
+    op->deadline_ms += S3_ISSUER_TIMEOUT_MS;
+    env_timer_after_ms(op->client->env, &op->timer, S3_ISSUER_TIMEOUT_MS, on_timer);
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct operation *op = CONTAINER_OF(timer, struct operation, timer);
@@ -229,6 +244,9 @@ static void on_timer(struct env_timer *timer)
         env_http_cancel(env, &op->request.http);
     else if (op->client->closed != NULL)
         operation_finish(op, STATUS_CANCELLED);
+    else if (op->sm.now == READING_KEYS && !op->is_extended &&
+             op->client->keyring.issuer.state != S3_ISSUER_IDLE)
+        operation_extend(op);
     else if (op->sm.now == READING_KEYS || env_now_ms(env) >= op->deadline_ms)
         operation_time_out(op);
     else
@@ -264,7 +282,21 @@ void s3_client_configure(struct s3_client *client, const struct bucket_settings 
     if (strcmp(settings->credentials_file, client->settings.credentials_file) != 0 ||
         strcmp(settings->profile, client->settings.profile) != 0)
         s3_keyring_clear(&client->keyring);
+    if (settings->upload_rate != client->settings.upload_rate)
+        client->paced_ns = 0;
     client->settings = *settings;
+}
+
+/* Returns how long the call has to wait for the upload rate. */
+static uint64_t pace_ms(struct s3_client *client, const struct s3_call *call)
+{
+    uint64_t now_ns = env_now_ns(client->env), rate = client->settings.upload_rate;
+    uint64_t start_ns = u64_max(client->paced_ns, now_ns);
+
+    if (rate == 0 || call->method != S3_PUT || call->body.size_bytes <= UNPACED_BYTES_MAX)
+        return 0;
+    client->paced_ns = start_ns + call->body.size_bytes * UINT64_C(1000000000) / rate;
+    return (start_ns - now_ns) / 1000000u;
 }
 
 void s3_client_submit(struct s3_client *client, struct s3_call *call)
@@ -287,14 +319,15 @@ void s3_client_submit(struct s3_client *client, struct s3_call *call)
     call->ahead_ms = 0;
     op->client = client;
     op->call = call;
-    op->deadline_ms = env_now_ms(env) + u64_min(call->timeout_ms, UINT32_MAX);
+    uint64_t delay_ms = pace_ms(client, call);
+    op->deadline_ms = env_now_ms(env) + delay_ms + u64_min(call->timeout_ms, UINT32_MAX);
     if (call->method == S3_LIST)
         op->page = (struct s3_page *)mem_realloc(env->mem, NULL, sizeof(*op->page));
     if (!client->keyring.has_current)
         operation_require_read(op);
     sm_init(&op->sm, operation_states, ARRAY_COUNT(operation_states), WAITING);
     DL_APPEND(client->operations, op);
-    env_timer_after_ms(env, &op->timer, 0, on_timer);
+    env_timer_after_ms(env, &op->timer, delay_ms, on_timer);
 }
 
 void s3_client_close(struct s3_client *client, void (*closed)(void *context), void *context)
@@ -303,6 +336,7 @@ void s3_client_close(struct s3_client *client, void (*closed)(void *context), vo
     ASSERT(closed != NULL);
     client->closed = closed;
     client->closed_context = context;
+    s3_keyring_cancel(&client->keyring);
     for (struct operation *op = client->operations; op != NULL; op = op->next)
         env_timer_after_ms(client->env, &op->timer, 0, on_timer);
     client_close_if_idle(client);

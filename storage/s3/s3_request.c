@@ -14,7 +14,7 @@ static void put(struct writer *out, const char *text)
     writer_bytes(out, bytes_from_text(text));
 }
 
-static void put_encoded(struct writer *out, const char *text, bool is_path)
+void s3_request_encode(struct writer *out, const char *text, bool is_path)
 {
     for (; *text != 0; text++) {
         char c = *text, escape[4] = "%";
@@ -34,7 +34,7 @@ static void put_name(struct writer *out, struct bytes name)
     char text[BUCKET_TEXT_BYTES];
 
     (void)text_copy(text, sizeof(text), name);
-    put_encoded(out, text, false);
+    s3_request_encode(out, text, false);
 }
 
 /* Omits a header whose value is empty. */
@@ -56,16 +56,16 @@ static void put_query(
     put(out, "?");
     if (request->cursor[0] != 0) {
         put(out, "continuation-token=");
-        put_encoded(out, request->cursor, false);
+        s3_request_encode(out, request->cursor, false);
         put(out, "&");
     }
     put(out, "encoding-type=url&list-type=2&max-keys=1000&prefix=");
-    put_encoded(out, request->prefix, false);
-    put_encoded(out, call->key, false);
+    s3_request_encode(out, request->prefix, false);
+    s3_request_encode(out, call->key, false);
     if (request->cursor[0] == 0 && call->after[0] != 0) {
         put(out, "&start-after=");
-        put_encoded(out, request->prefix, false);
-        put_encoded(out, call->after, false);
+        s3_request_encode(out, request->prefix, false);
+        s3_request_encode(out, call->after, false);
     }
 }
 
@@ -100,8 +100,8 @@ static const char *url_build(struct s3_request *request, const struct s3_call *c
         put(&out, "?lifecycle=");
     } else {
         put(&out, is_path_style ? "/" : "");
-        put_encoded(&out, request->prefix, true);
-        put_encoded(&out, call->key, true);
+        s3_request_encode(&out, request->prefix, true);
+        s3_request_encode(&out, call->key, true);
     }
     writer_u8(&out, 0);
     ASSERT(!out.failed);
@@ -124,10 +124,12 @@ void s3_request_build(struct s3_request *request, const struct s3_call *call,
         .url = request->url,
         .headers = request->headers,
         .ca_file = request->ca_file,
+        .proxy = request->proxy,
         .body = is_put ? call->body : BYTES_NONE,
         .body_bytes_max =
             call->method == S3_LIST || call->is_lifecycle ? PAGE_BYTES_MAX : ERROR_BYTES_MAX };
     memcpy(request->ca_file, settings->ca_file, sizeof(request->ca_file));
+    memcpy(request->proxy, settings->proxy, sizeof(request->proxy));
     if (call->method == S3_GET && !call->is_lifecycle) {
         http->skip_bytes = call->position;
         http->body_bytes_max = u64_max(call->size_bytes, ERROR_BYTES_MAX);

@@ -9,7 +9,8 @@
 #include "base/text.h"
 
 #define PATH_BYTES 256u
-#define TEXT_BYTES 4096u /* A longer text is truncated, and is then too long for any field. */
+/* A longer text is truncated, and is then too long for any field. */
+#define TEXT_BYTES (S3_TOKEN_BYTES + 1)
 #define PAGE       "/ListBucketResult"
 
 /* Receives an element at its end tag. Returns false if the document is invalid. */
@@ -87,6 +88,8 @@ static bool on_error_element(void *context, const char *path, char *text)
 {
     struct s3_error *error = (struct s3_error *)context;
 
+    if (strncmp(path, "/ErrorResponse/", strlen("/ErrorResponse/")) == 0) /* from STS */
+        path += strlen("/ErrorResponse");
     if (strcmp(path, "/Error/Code") == 0)
         (void)text_copy(error->code, sizeof(error->code), text_trim(bytes_from_text(text)));
     if (strcmp(path, "/Error/Message") == 0)
@@ -103,6 +106,40 @@ enum status s3_xml_error(struct bytes xml, struct s3_error *out)
         return STATUS_INVALID;
     *out = error;
     return STATUS_OK;
+}
+
+struct credentials_walk {
+    struct s3_credentials *out;
+    char *expiration;
+};
+
+static bool on_credentials_element(void *context, const char *path, char *text)
+{
+    static const char *const names[][2] = { { "AccessKeyId", "aws_access_key_id" },
+        { "SecretAccessKey", "aws_secret_access_key" }, { "SessionToken", "aws_session_token" } };
+    const struct credentials_walk *walk = (const struct credentials_walk *)context;
+    const char *name = strstr(path, "/Credentials/");
+    struct bytes value = bytes_from_text(text);
+
+    if (name == NULL)
+        return true;
+    name += strlen("/Credentials/");
+    while (value.size_bytes > 0 && value.base[0] <= ' ')
+        value = bytes_after(value, 1);
+    while (value.size_bytes > 0 && value.base[value.size_bytes - 1] <= ' ')
+        value.size_bytes--;
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        if (strcmp(name, names[i][0]) == 0)
+            return s3_credentials_set(walk->out, bytes_from_text(names[i][1]), value);
+    }
+    return strcmp(name, "Expiration") != 0 || text_copy(walk->expiration, S3_TIME_BYTES, value);
+}
+
+enum status s3_xml_credentials(
+    struct bytes xml, struct s3_credentials *out, char expiration[S3_TIME_BYTES])
+{
+    return walk_document(
+        xml, on_credentials_element, &(struct credentials_walk){ out, expiration });
 }
 
 bool s3_xml_unescape(char *text)

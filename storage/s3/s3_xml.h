@@ -1,7 +1,8 @@
-/* Parses the XML documents that the client receives: errors, listings and lifecycle rules. */
+/* Parses the XML documents that the client receives: errors, listings, rules and credentials. */
 #pragma once
 
 #include "storage/s3/s3_client.h"
+#include "storage/s3/s3_credentials.h"
 
 #define S3_PAGE_OBJECTS_MAX 1000u
 #define S3_CURSOR_BYTES     2048u
@@ -26,5 +27,9 @@ MUST_USE enum status s3_xml_page(
     struct bytes xml, const char *prefix, const struct s3_call *call, struct s3_page *out);
 /* Finds the earliest enabled rules that can apply to objects under `prefix`. */
 MUST_USE enum status s3_xml_rules(struct bytes xml, const char *prefix, struct s3_rules *out);
+#define S3_TIME_BYTES 64u
+/* Reads the response to AssumeRoleWithWebIdentity. Values that it lacks stay as they are. */
+MUST_USE enum status s3_xml_credentials(
+    struct bytes xml, struct s3_credentials *out, char expiration[S3_TIME_BYTES]);
 /* Decodes a percent-encoded text in place. Returns false for an invalid escape or a NUL. */
 bool s3_xml_unescape(char *text);

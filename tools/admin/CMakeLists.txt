@@ -8,7 +8,7 @@ tide_sources_below(sources)
 tide_library(tide_admin
     SOURCES ${sources} ../../compute/broker/refusal.c ../../compute/broker/validate.c ../../compute/broker/validate_import.c
     USES tide_body_codec tide_api_json tide_billing tide_elastic tide_health tide_node_files tide_grpc tide_env_uv tide_shard
-        tide_row_rules PkgConfig::yaml_0_1 ${CMAKE_DL_LIBS})
+        tide_row_rules tide_seal PkgConfig::yaml_0_1 ${CMAKE_DL_LIBS})
 # Only libcurl's headers are used here: admin_http.c loads the library when a command needs it.
 target_include_directories(tide_admin SYSTEM PRIVATE ${libcurl_INCLUDE_DIRS})
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "tools/admin/admin_meta.h"
-#include "tools/backup/core/catalog.h"
+#include "net/proto/catalog.h"
 
 struct backup_cut {
     struct catalog catalog; /* its pieces name segments; they say nothing of files yet */

@@ -269,6 +269,13 @@ bool backup_dir_file_open(struct backup_dir_file *file, const struct backup_dir 
     backup_dir_piece_name(piece, name);
     *file = (struct backup_dir_file){ .mem = dir->admin->mem,
         .walk = { .segment = catalog_segment(piece), .base = piece->base } };
+    if (dir->source != NULL) {
+        file->descriptor = -1;
+        file->source = dir->source;
+        file->piece = (uint32_t)(piece - dir->catalog.pieces);
+        file->end = piece->bytes;
+        return true;
+    }
     file->descriptor = openat(dir->descriptor, name,
         (to_write ? O_RDWR | O_CREAT | O_NOFOLLOW : O_RDONLY) | O_CLOEXEC | O_NONBLOCK, 0600);
     if (file->descriptor < 0)
@@ -290,6 +297,12 @@ static MUST_USE enum status fill(struct backup_dir_file *file)
     else if (have > 0)
         memmove(file->buffer, file->window.base, have);
     file->window = bytes_make(file->buffer, have);
+    if (file->source != NULL) {
+        if (!file->source->read(
+                file->source, file->piece, file->offset + have, file->buffer + have, wanted - have))
+            return STATUS_IO;
+        file->window.size_bytes = wanted;
+    }
     while (file->window.size_bytes < wanted) {
         have = file->window.size_bytes;
         ssize_t got = pread(

@@ -1,7 +1,7 @@
 /* The directory of a backup, mode 0700:
  *
  *   manifest.json            backup_manifest.h
- *   catalog-GENERATION       core/catalog.h
+ *   catalog-GENERATION       net/proto/catalog.h
  *   SHARD-SEQ-EPOCH.blocks   one for each segment
  *
  * A run only adds: to the ends of files, new files, the next catalog. When all that is synced it
@@ -12,10 +12,19 @@
 #pragma once
 
 #include "tools/admin/admin.h"
-#include "tools/backup/core/catalog.h"
+#include "net/proto/catalog.h"
 #include "tools/backup/core/walk.h"
 
 #define BACKUP_NAME_BYTES 80
+
+/* What stands in for the files of blocks, if the backup is not in a directory. */
+struct backup_source {
+    /* Fills `out` from the piece's bytes at `offset`. Returns false if the command has to fail. */
+    bool (*read)(struct backup_source *source, uint32_t piece, uint64_t offset, uint8_t *out,
+        size_t size_bytes);
+    int code;         /* of that failure, which is in admin->error */
+    bool *is_expired; /* for each piece: retention has deleted some of its blocks */
+};
 
 struct backup_dir {
     struct admin *admin;
@@ -24,6 +33,7 @@ struct backup_dir {
     struct catalog catalog; /* generation 0: no run has ended yet */
     char *encoded;          /* which it borrows from */
     size_t encoded_bytes;
+    struct backup_source *source; /* borrowed; NULL for a directory */
 };
 
 /* To write, it is made if need be, and may have no backup yet. */
@@ -46,6 +56,8 @@ struct backup_dir_file {
 
     /* private */
     struct mem *mem;
+    struct backup_source *source;
+    uint32_t piece;
     uint8_t *buffer;
     struct bytes window;
 };

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "net/json.h"
-#include "tools/backup/core/catalog.h"
+#include "net/proto/catalog.h"
 
 #define BACKUP_MANIFEST_VERSION 1u
 

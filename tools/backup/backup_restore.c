@@ -231,7 +231,14 @@ static int write_blocks(struct backup_restore *restore, struct backup_dir_file *
     while (to.next < segment->length) {
         bool is_sent = false;
 
-        if (!batch_fill(restore, file, &to, segment->length, &part))
+        bool is_filled = batch_fill(restore, file, &to, segment->length, &part);
+        if (file->source != NULL)
+            ADMIN_TRY(file->source->code);
+        if (!is_filled && file->source != NULL)
+            return admin_fail(restore->dir->admin, ADMIN_CHECK_FAILED, restore->dir->path,
+                "stop the old cluster, run `tidectl cluster restore --abort`, and restore again",
+                "an object has changed or was deleted since the restore began");
+        if (!is_filled)
             return admin_fail(restore->dir->admin, ADMIN_CHECK_FAILED, restore->dir->path,
                 "check the backup with --verify",
                 "a file has changed since the restore began, or cannot be read");
@@ -349,9 +356,10 @@ static int write_shard(struct backup_restore *restore, const struct catalog_part
     const struct backup_log *log = &restore->survey->logs[part->first_shard + number];
     const struct shard_id id = { restore->first_shard + part->first_shard + number };
 
-    for (uint32_t i = 0; i < log->run_count; i++) {
+    for (uint32_t i = log->expired_count; i < log->run_count; i++) {
         const struct backup_run *run = &restore->survey->runs[log->first_run + i];
-        const struct meta_segment segment = { .id = { id, RESTORE_EPOCH, i + 1 },
+        const struct meta_segment segment = { .id = { id, RESTORE_EPOCH,
+                                                  i + 1 - log->expired_count },
             .replica_count = instance->replicas,
             .is_released = backup_uploads_are_on(&restore->meta->view) &&
                            run->position + run->count <= log->cold_floor };

@@ -3,38 +3,20 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/text.h"
 #include "meta/security/seal.h"
 
 #define ENTRY_BYTES_MIN 9u
 
-struct purpose {
-    char text[7];
-    struct uuid cluster;
-};
-
-static struct purpose purpose_of(struct uuid cluster)
-{
-    return (struct purpose){ { 'b', 'a', 'c', 'k', 'u', 'p', '/' }, cluster };
-}
-
-struct bytes backup_secrets_seal(struct env *env, const struct backup_passphrase *passphrase,
+struct bytes backup_secrets_seal(struct env *env, const struct admin_passphrase *passphrase,
     struct uuid cluster, struct bytes plain)
 {
-    size_t size_bytes = SEAL_SALT_BYTES + SEAL_OVERHEAD_BYTES + plain.size_bytes;
-    struct writer out = writer_make(mem_alloc(env->mem, size_bytes), size_bytes);
-    const struct purpose purpose = purpose_of(cluster);
-    uint8_t salt[SEAL_SALT_BYTES];
-    struct seal_key key;
+    struct seal_salted key;
 
-    env_secret(env, salt, sizeof(salt));
-    seal_key_derive(bytes_from_text(passphrase->text), salt, &key);
-    writer_copy(&out, salt, sizeof(salt));
-    seal_wrap(env, &key, BACKUP_BYTES(purpose), plain, &out);
+    seal_salted_derive(env, bytes_from_text(passphrase->text), &key);
+    struct bytes sealed = seal_backup_wrap(env, &key, cluster, plain);
     explicit_bzero(&key, sizeof(key));
-    ASSERT(!out.failed);
-    return writer_slice(&out);
+    return sealed;
 }
 
 static MUST_USE enum status list_decode(struct bytes plain, struct backup_secrets *out)
@@ -50,24 +32,16 @@ static MUST_USE enum status list_decode(struct bytes plain, struct backup_secret
     return STATUS_OK;
 }
 
-enum status backup_secrets_open(struct mem *mem, const struct backup_passphrase *passphrase,
+enum status backup_secrets_open(struct mem *mem, const struct admin_passphrase *passphrase,
     const struct catalog *catalog, struct backup_secrets *out)
 {
-    const struct purpose purpose = purpose_of(catalog->cluster);
-    struct reader in = { catalog->secrets };
-    uint8_t salt[SEAL_SALT_BYTES];
-    struct seal_key key;
-
     *out = (struct backup_secrets){ .plain_bytes = catalog->secrets.size_bytes };
-    if (reader_copy(&in, salt, sizeof(salt)) != STATUS_OK)
-        return STATUS_CORRUPT;
-    out->plain = (uint8_t *)mem_alloc(mem, out->plain_bytes);
+    out->plain = (uint8_t *)mem_alloc(mem, out->plain_bytes + 1);
     out->list = (struct backup_secret *)mem_alloc(
         mem, (out->plain_bytes / ENTRY_BYTES_MIN + 1) * sizeof(out->list[0]));
     struct writer plain = writer_make(out->plain, out->plain_bytes);
-    seal_key_derive(bytes_from_text(passphrase->text), salt, &key);
-    enum status status = seal_unwrap(&key, BACKUP_BYTES(purpose), in.rest, &plain);
-    explicit_bzero(&key, sizeof(key));
+    enum status status = seal_backup_unwrap(
+        bytes_from_text(passphrase->text), catalog->cluster, catalog->secrets, &plain);
     if (status == STATUS_OK)
         status = list_decode(writer_slice(&plain), out);
     if (status != STATUS_OK)
@@ -75,7 +49,7 @@ enum status backup_secrets_open(struct mem *mem, const struct backup_passphrase 
     return status;
 }
 
-int backup_secrets_unlock(struct admin *admin, struct backup_passphrase *passphrase,
+int backup_secrets_unlock(struct admin *admin, struct admin_passphrase *passphrase,
     const struct catalog *catalog, struct backup_secrets *out)
 {
     enum status status = backup_secrets_open(admin->mem, passphrase, catalog, out);

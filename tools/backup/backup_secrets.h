@@ -7,15 +7,8 @@
  * their ids. Versions before 0.13 wrote none, and take them for secrets of unknown users. */
 #pragma once
 
-#include "tools/admin/admin.h"
-#include "tools/backup/core/catalog.h"
-
-#define BACKUP_PASSPHRASE_BYTES_MIN 12
-#define BACKUP_PASSPHRASE_BYTES_MAX 1024
-
-struct backup_passphrase {
-    char text[BACKUP_PASSPHRASE_BYTES_MAX + 2];
-};
+#include "tools/admin/cluster/admin_passphrase.h"
+#include "net/proto/catalog.h"
 
 struct backup_secret {
     uint64_t user;
@@ -30,14 +23,13 @@ struct backup_secrets {
 };
 
 /* From env->mem. */
-struct bytes backup_secrets_seal(struct env *env, const struct backup_passphrase *passphrase,
+struct bytes backup_secrets_seal(struct env *env, const struct admin_passphrase *passphrase,
     struct uuid cluster, struct bytes plain);
 /* DENIED: another passphrase. CORRUPT, VERSION. */
-MUST_USE enum status backup_secrets_open(struct mem *mem,
-    const struct backup_passphrase *passphrase, const struct catalog *catalog,
-    struct backup_secrets *out);
+MUST_USE enum status backup_secrets_open(struct mem *mem, const struct admin_passphrase *passphrase,
+    const struct catalog *catalog, struct backup_secrets *out);
 /* Calls backup_secrets_open(), and wipes the passphrase. Returns an enum admin_code. */
-int backup_secrets_unlock(struct admin *admin, struct backup_passphrase *passphrase,
+int backup_secrets_unlock(struct admin *admin, struct admin_passphrase *passphrase,
     const struct catalog *catalog, struct backup_secrets *out);
 /* Empty: it has none of this user. */
 struct bytes backup_secrets_find(const struct backup_secrets *secrets, struct user_id user);

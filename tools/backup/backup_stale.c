@@ -80,6 +80,8 @@ static const char *how_to_keep_handles(const struct backup_restore *restore)
 {
     if (restore->secrets->plain == NULL && restore->dir->catalog.secrets.size_bytes > 0)
         return "restore with --passphrase-file, which also works with --new-secrets";
+    if (restore->dir->source != NULL)
+        return "a cluster needs `tidectl bucket set` with --passphrase-file before its loss";
     if (!restore->takes_keys)
         return "run `tidectl cluster upgrade finalize` before the restore";
     return "restore a backup that version 0.13 or later took with --with-secrets";

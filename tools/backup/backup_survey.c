@@ -47,13 +47,18 @@ static void run_add(struct reading *reading, struct backup_run run)
 static void miss(struct reading *reading, uint32_t at, uint64_t end)
 {
     const struct catalog_piece *piece = &reading->dir->catalog.pieces[at];
-    struct backup_run run = { reading->position, end - reading->position, 0, at, true, false };
+    const struct backup_source *source = reading->dir->source;
+    struct backup_run run = { .position = reading->position,
+        .count = end - reading->position,
+        .piece = at,
+        .is_missing = true,
+        .is_expired = source != NULL && source->is_expired[at] };
 
     if (end <= reading->position)
         return;
-    run.is_damage = reading->survey->is_damaged[at] ||
-                    reading->position - piece->base < piece->lost_first ||
-                    end - piece->base > piece->lost_end;
+    run.is_damage = !run.is_expired && (reading->survey->is_damaged[at] ||
+                                           reading->position - piece->base < piece->lost_first ||
+                                           end - piece->base > piece->lost_end);
     run_add(reading, run);
     reading->survey->is_damaged[at] |= run.is_damage;
     reading->survey->damaged_block_count += run.is_damage ? run.count : 0;
@@ -174,12 +179,31 @@ static int read_piece(struct reading *reading, uint32_t at)
             &reading->progress, reading->done_bytes + file.offset, reading->total_bytes);
     }
     reading->done_bytes += piece->bytes;
-    *is_damaged |= file.offset != piece->bytes || file.walk.next != piece->next ||
-                   file.walk.chain != piece->chain;
+    /* A restore point does not know the last block of a piece. */
+    *is_damaged |=
+        file.offset != piece->bytes ||
+        (file.source == NULL && (file.walk.next != piece->next || file.walk.chain != piece->chain));
     backup_dir_file_close(&file);
+    if (file.source != NULL)
+        ADMIN_TRY(file.source->code);
     miss(reading, at, piece->base + piece->end);
     reading->survey->damaged_file_count += *is_damaged;
     return ADMIN_DONE;
+}
+
+/* Retention never deletes a waiting message, so those blocks count as a loss. */
+static void judge_expired(struct reading *reading)
+{
+    struct backup_log *log = reading->log;
+    uint64_t waiting = reading->has_gap ? UINT64_MAX : hold_lowest(&reading->state);
+
+    for (uint32_t i = 0; i < log->run_count; i++) {
+        const struct backup_run *run = &reading->survey->runs[log->first_run + i];
+
+        log->lacks_waiting |= run->is_expired && waiting < run->position + run->count;
+        log->expired_count += run->is_expired && i == log->expired_count &&
+                              run->position + run->count <= log->cold_floor;
+    }
 }
 
 static int read_shard(struct reading *reading, const struct catalog_shard *shard, uint32_t first)
@@ -202,9 +226,10 @@ static int read_shard(struct reading *reading, const struct catalog_shard *shard
         !reading->has_gap && (reading->state.is_loading || reading->fold_from < shard->first);
     reading->survey->broken_count += log->is_broken;
     log->lacks_waiting = !reading->has_gap && hold_lowest(&reading->state) < shard->first;
-    reading->survey->lacking_count += log->lacks_waiting;
     if (!reading->has_gap) /* After a gap, an owner may replay the whole log. */
         log->cold_floor = u64_min(reading->fold_from, hold_lowest(&reading->state));
+    judge_expired(reading);
+    reading->survey->lacking_count += log->lacks_waiting;
     log->waiting_count = timer_fold_waiting(&reading->state);
     shard_state_deinit(&reading->state);
     return code;
@@ -269,7 +294,9 @@ static void shard_json(const struct backup_survey *survey, const struct catalog_
 
         if (run->is_missing)
             missing_add(missing, name, run->position, run->position + run->count,
-                run->is_damage ? "damaged in the backup" : "given up before the backup");
+                run->is_expired  ? "expired, and deleted from the bucket"
+                : run->is_damage ? "damaged in the backup"
+                                 : "given up before the backup");
     }
     if (log->is_broken)
         missing_add(missing, name, shard->first, shard->end, "the log does not replay");
@@ -304,7 +331,7 @@ struct json_value *backup_survey_json(
     }
     for (uint32_t i = 0; i < catalog->piece_count; i++) {
         backup_dir_piece_name(&catalog->pieces[i], name);
-        if (survey->is_damaged[i])
+        if (survey->is_damaged[i] && dir->source == NULL)
             json_append_bytes(files, bytes_from_text(name));
     }
     json_put(report, "damagedFiles", files);

@@ -12,11 +12,13 @@ struct backup_run {
     uint64_t offset; /* in the file */
     uint32_t piece;
     bool is_missing;
-    bool is_damage; /* missing, and not because a person gave them up */
+    bool is_damage; /* missing, but neither given up by a person nor expired */
+    bool is_expired;
 };
 
 struct backup_log {
     uint32_t first_run, run_count;
+    uint32_t expired_count; /* The first so many runs are not needed: the log begins after them. */
     struct restore_log end;
     uint64_t cold_floor; /* No replay, timer or open transaction needs the blocks below it. */
     uint64_t message_count;

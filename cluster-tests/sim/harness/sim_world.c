@@ -121,6 +121,7 @@ static void configure_meta(struct sim_node *node)
     config->ack_quorum = node->world->options.quorum;
     config->snapshot_entries = node->world->options.snapshot;
     config->trailing_entries = 257;
+    config->point_period_ms = 1000 + node->world->options.seed % 3 * 1000;
     config->sleep_after_ms = node->world->options.sleep_ms;
     config->sleep_unlimited = true;
     sim_grow_configure(&node->world->options, config);

@@ -183,6 +183,7 @@ struct health_facts {
     uint32_t alarm_count;
     struct health_held held[GROWTH_ALARMS_MAX];
     uint32_t held_count;
+    uint64_t time_ms;      /* cluster time; 0: it is not known */
     int64_t time_apart_ms; /* how much later than cluster time it is by the clocks */
     bool is_provisioner_late;
     bool is_restoring;

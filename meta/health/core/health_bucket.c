@@ -1,6 +1,7 @@
 /* The judge's rules for the bucket: outages, uploads that fall behind, and a detach. */
 #include "meta/health/core/health_private.h"
 #include "net/proto/copies.h"
+#include "net/proto/point.h"
 
 #define SEGMENTS_PERCENT 60u
 
@@ -87,6 +88,28 @@ static void judge_rules(struct health_judge *judge)
     COMMAND(judge, "tidectl storage scrub --all");
 }
 
+static void judge_point(struct health_judge *judge)
+{
+    const struct meta_cluster *cluster = &judge->facts->cluster;
+    uint64_t age_ms = point_age_ms(cluster, judge->facts->time_ms);
+    uint64_t limit_ms = point_age_limit_ms(cluster);
+
+    if (limit_ms == 0 || age_ms <= limit_ms)
+        return;
+    if (cluster->point.index == 0)
+        FIND(judge, HEALTH_POINT_OLD, BYTES_NONE,
+            "The bucket has no restore point after %llu s, so it cannot restore this cluster yet.",
+            (unsigned long long)(age_ms / 1000));
+    else
+        FIND(judge, HEALTH_POINT_OLD, BYTES_NONE,
+            "The newest restore point is %llu s old, and the limit is %llu s. A restore from the "
+            "bucket would lack all that came after it.",
+            (unsigned long long)(age_ms / 1000), (unsigned long long)(limit_ms / 1000));
+    ADVISE(judge, "A point waits for the uploads, and for the replicas of every shard. The event "
+                  "restore_point.delayed in the metadata leader's log has the cause.");
+    COMMAND(judge, "tidectl bucket status");
+}
+
 /* Returns why a replica cannot download its segments, or NULL. */
 static const char *detach_obstacle(const struct health_node *node)
 {
@@ -167,6 +190,7 @@ void health_judge_bucket(struct health_judge *judge)
             judge_segment_count(judge, &facts->nodes[i]);
     }
     judge_rules(judge);
+    judge_point(judge);
     if (facts->cluster.detach_index != 0)
         judge_detach(judge);
 }

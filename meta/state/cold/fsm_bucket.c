@@ -3,18 +3,36 @@
  *   none -> set -> detaching -> none
  *            ^________|  BUCKET_SET cancels a detach */
 #include "meta/state/fsm_call.h"
-#include "net/proto/bucket.h"
+#include "net/proto/point.h"
+
+static MUST_USE enum status put_point_key(
+    struct fsm_call *call, struct meta_cluster *cluster, struct bytes sealed)
+{
+    cluster->has_point_key = sealed.size_bytes > 0;
+    return store_item_put(call->store, STORE_KIND_POINT_KEY, 0, sealed);
+}
 
 enum status fsm_bucket_set(struct fsm_call *call)
 {
-    struct bucket_settings settings;
+    const struct meta_command *command = call->command;
+    struct bucket_settings settings, before;
     struct meta_row row;
 
     if (call->command->row.table != META_TABLE_CLUSTER ||
         bucket_settings_decode(call->command->row.cluster.bucket, &settings) != STATUS_OK)
         return fsm_call_refuse(call, STATUS_INVALID, "the bucket's settings are invalid");
+    if (call->format < FORMAT_CUSTODY &&
+        (command->payload.size_bytes > 0 || bucket_settings_format(&settings) > call->format))
+        return fsm_call_refuse(call, STATUS_INVALID, "the bucket's settings are invalid");
     TRY(fsm_call_get(call, META_TABLE_CLUSTER, 1, &row));
-    row.cluster.bucket = call->command->row.cluster.bucket;
+    if (command->payload.size_bytes > 0 ||
+        (row.cluster.has_point_key && command->position == POINT_FORGET_KEY))
+        TRY(put_point_key(call, &row.cluster, command->payload));
+    /* Another prefix may lack the points. */
+    if (bucket_settings_decode(row.cluster.bucket, &before) != STATUS_OK ||
+        strcmp(before.url, settings.url) != 0)
+        row.cluster.point = (struct meta_point){ .index = 0 };
+    row.cluster.bucket = command->row.cluster.bucket;
     row.cluster.detach_index = 0;
     return fsm_call_put(call, &row);
 }
@@ -48,6 +66,9 @@ enum status fsm_bucket_detached(struct fsm_call *call)
     TRY(store_all(call->store, META_TABLE_SEGMENT, upload_visit, &has_upload));
     if (has_upload)
         return fsm_call_refuse(call, STATUS_CONFLICT, "some segments are still in the bucket");
+    if (row.cluster.has_point_key)
+        TRY(put_point_key(call, &row.cluster, BYTES_NONE));
+    row.cluster.point = (struct meta_point){ .index = 0 };
     row.cluster.bucket = BYTES_NONE;
     row.cluster.detach_index = 0;
     return fsm_call_put(call, &row);
@@ -65,30 +86,56 @@ enum status fsm_bucket_check(struct fsm_call *call, struct meta_row *cluster)
     return STATUS_OK;
 }
 
+enum status fsm_point_note(struct fsm_call *call)
+{
+    const struct meta_point *told = &call->command->row.cluster.point;
+    struct meta_row row;
+    struct meta_point *point = &row.cluster.point;
+
+    call->is_read = true;
+    TRY(fsm_bucket_check(call, &row));
+    if (told->index <= point->index && point->due_ms != 0)
+        return fsm_call_unchanged(call, NULL);
+    if (point->due_ms == 0)
+        point->due_ms = call->command->time_ms;
+    if (told->index > point->index) {
+        point->prior_ms = point->time_ms;
+        point->time_ms = told->time_ms;
+        point->index = told->index;
+        point->has_secrets = told->has_secrets;
+    }
+    return store_put(call->store, &row);
+}
+
 /* An upload is obsolete only if the state proves it. A missing row proves nothing, because stale
  * metadata lacks the rows of the segments that it has forgotten. */
 static MUST_USE enum status judge(struct fsm_call *call, uint64_t deleted_shard_max,
-    const struct upload_name *name, bool *is_obsolete)
+    const struct upload_name *name, char *verdict)
 {
     struct meta_row row;
     enum status status =
         store_get(call->store, call->arena, META_TABLE_SHARD, name->shard, 0, &row);
 
     if (status == STATUS_NOT_FOUND) {
-        *is_obsolete = name->shard <= deleted_shard_max;
+        *verdict = name->shard <= deleted_shard_max ? UPLOAD_OBSOLETE : UPLOAD_KEPT;
         return STATUS_OK;
     }
     TRY(status);
-    *is_obsolete = name->end <= row.shard.trim;
+    bool is_trimmed = name->end <= row.shard.trim, is_replaced = false;
     status = store_get(call->store, call->arena, META_TABLE_SEGMENT, name->shard, name->seq, &row);
+    if (status != STATUS_NOT_FOUND)
+        TRY(status);
+    if (status == STATUS_OK && row.segment.id.epoch == name->epoch) {
+        const struct upload *upload = &row.segment.upload;
+
+        is_trimmed &= !upload_name_is_tails(name); /* Their name does not say where they end. */
+        is_replaced = upload->version >= name->version && upload->id != name->id;
+    }
     if (BUG(call, missing_row_deletes) && (status != STATUS_OK || row.segment.upload.id == 0))
-        *is_obsolete = true;
-    if (status == STATUS_NOT_FOUND)
-        return STATUS_OK;
-    TRY(status);
-    *is_obsolete |= row.segment.id.epoch == name->epoch &&
-                    row.segment.upload.version >= name->version &&
-                    row.segment.upload.id != name->id;
+        is_replaced = true;
+    *verdict = is_trimmed && call->format >= FORMAT_CUSTODY ? UPLOAD_EXPIRED
+               : is_trimmed || is_replaced                  ? UPLOAD_OBSOLETE
+                                                            : UPLOAD_KEPT;
     return STATUS_OK;
 }
 
@@ -103,12 +150,8 @@ enum status fsm_uploads_judge(struct fsm_call *call)
     static_assert(UPLOAD_JUDGED_MAX * sizeof(name) <= META_PAYLOAD_BYTES_MAX, "the names fit");
     call->is_read = true;
     TRY(fsm_bucket_check(call, &row));
-    while (count < UPLOAD_JUDGED_MAX && reader_copy(&in, &name, sizeof(name)) == STATUS_OK) {
-        bool is_obsolete = false;
-
-        TRY(judge(call, row.cluster.deleted_shard_max, &name, &is_obsolete));
-        call->text[count++] = is_obsolete ? UPLOAD_OBSOLETE : UPLOAD_KEPT;
-    }
+    while (count < UPLOAD_JUDGED_MAX && reader_copy(&in, &name, sizeof(name)) == STATUS_OK)
+        TRY(judge(call, row.cluster.deleted_shard_max, &name, &call->text[count++]));
     call->text[count] = 0;
     return STATUS_OK;
 }

@@ -118,6 +118,7 @@ enum store_kind {
     STORE_KIND_NUMBERS = 52,       /* meta/state/fsm_number.c */
     STORE_KIND_DELETED_NAMES = 56, /* meta/state/fsm_reuse.c */
     STORE_KIND_MIRROR = 60,        /* meta/state/mirror/fsm_mirror_state.c */
+    STORE_KIND_POINT_KEY = 64,     /* key 0: see seal_keeper_point_key() */
 };
 
 /* NOT_FOUND. *out borrows from the arena. */

@@ -1,7 +1,9 @@
 /* Checks a bucket's URL, settings and codecs with valid and invalid examples. */
 #include <criterion/criterion.h>
 
+#include "base/text.h"
 #include "net/proto/bucket.h"
+#include "net/proto/format.h"
 
 static const struct bucket_settings valid = { .url = "https://[::1]:9000/cold/a/b/",
     .region = "r",
@@ -70,4 +72,25 @@ Test(bucket, codecs_accept_only_whole_values)
     cr_assert_str_eq(received.reason, "late");
     buffer[0] = BUCKET_FAULT_COUNT;
     cr_assert_eq(bucket_outcome_decode(writer_slice(&out), &received), STATUS_INVALID);
+}
+
+Test(bucket, later_settings_leave_the_old_encoding_unchanged)
+{
+    const char *const invalid[] = { "proxy:3128", "https://proxy:3128", "http://proxy",
+        "http://[::1]", "http://u:p@proxy:3128", "http://proxy:3128/x", "http://proxy:0" };
+    struct bucket_settings settings = valid, again;
+    uint8_t bytes[BUCKET_SETTINGS_BYTES];
+    struct writer old = writer_make(bytes, sizeof(bytes)), out = old;
+
+    bucket_settings_encode(&old, &settings);
+    cr_assert_eq(bucket_settings_format(&settings), FORMAT_COLD);
+    (void)text_format(settings.proxy, sizeof(settings.proxy), "http://[::1]:3128/");
+    bucket_settings_encode(&out, &settings);
+    cr_assert_eq(bucket_settings_format(&settings), FORMAT_CUSTODY);
+    cr_assert_eq(bucket_settings_decode(writer_slice(&out), &again), STATUS_OK);
+    cr_assert_str_eq(again.proxy, settings.proxy);
+    cr_assert_eq(bucket_settings_decode(writer_slice(&old), &again), STATUS_OK);
+    cr_assert_str_eq(again.proxy, "");
+    for (size_t i = 0; i < ARRAY_COUNT(invalid); i++)
+        cr_assert_not_null(bucket_proxy_check(invalid[i]), "%s", invalid[i]);
 }

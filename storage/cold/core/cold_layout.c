@@ -78,6 +78,8 @@ void cold_layout_key(struct uuid cluster, struct cold_key key, char out[COLD_KEY
 
     if (key.kind == COLD_INDEX)
         (void)text_format(object, sizeof(object), "index");
+    else if (key.kind == COLD_TAIL)
+        (void)text_format(object, sizeof(object), "tail-%016llx", (unsigned long long)key.number);
     else if (key.kind != COLD_FOLDER)
         (void)text_format(object, sizeof(object), "%s-%012llx",
             key.kind == COLD_DATA ? "data" : "condemned", (unsigned long long)key.number);
@@ -113,7 +115,10 @@ bool cold_layout_parse_key(struct uuid cluster, const char *text, struct cold_ke
     key.name.end = take_number(&at);
     key.name.version = (uint32_t)take_number(&at);
     key.name.id = take_number(&at);
-    key.kind = *at == 'c' ? COLD_CONDEMNED : *at == 'd' ? COLD_DATA : COLD_INDEX;
+    key.kind = *at == 'c'   ? COLD_CONDEMNED
+               : *at == 'd' ? COLD_DATA
+               : *at == 't' ? COLD_TAIL
+                            : COLD_INDEX;
     (void)take_number(&at);
     key.number = take_number(&at);
     cold_layout_key(cluster, key, again);
@@ -121,6 +126,29 @@ bool cold_layout_parse_key(struct uuid cluster, const char *text, struct cold_ke
         return false;
     *out = key;
     return true;
+}
+
+void cold_layout_point_key(struct uuid cluster, uint64_t index, char out[COLD_KEY_BYTES])
+{
+    cold_layout_cluster_key(cluster, out);
+    size_t used = strlen(out);
+    if (index == 0)
+        (void)text_format(out + used, COLD_KEY_BYTES - used, "points/");
+    else
+        (void)text_format(
+            out + used, COLD_KEY_BYTES - used, "points/%016llx", (unsigned long long)index);
+}
+
+uint64_t cold_layout_parse_point_key(struct uuid cluster, const char *text)
+{
+    char again[COLD_KEY_BYTES];
+    const char *at = text;
+
+    (void)take_number(&at);
+    (void)take_number(&at);
+    uint64_t index = take_number(&at);
+    cold_layout_point_key(cluster, index, again);
+    return strcmp(text, again) == 0 ? index : 0;
 }
 
 /* ---- the owner marker ------------------------------------------------------------------------ */
@@ -136,10 +164,18 @@ struct bytes cold_layout_marker(
     return bytes_from_text(out);
 }
 
+bool cold_layout_parse_marker(struct bytes marker, struct uuid *out)
+{
+    const size_t word_bytes = strlen(MARKER_WORD), hex_bytes = TEXT_UUID_BYTES - 1;
+
+    return marker.size_bytes >= word_bytes + hex_bytes &&
+           text_parse_hex(bytes_make(marker.base + word_bytes, hex_bytes), out->bytes,
+               sizeof(out->bytes)) == STATUS_OK;
+}
+
 void cold_layout_judge_marker(struct uuid cluster, uint64_t generation, const struct bytes *marker,
     struct bucket_outcome *out)
 {
-    const size_t word_bytes = strlen(MARKER_WORD), hex_bytes = TEXT_UUID_BYTES - 1;
     char own[COLD_MARKER_BYTES], hex[TEXT_UUID_BYTES];
     struct uuid owner;
 
@@ -149,9 +185,7 @@ void cold_layout_judge_marker(struct uuid cluster, uint64_t generation, const st
             " and then run `tidectl bucket set` again" };
     } else if (bytes_equal(*marker, cold_layout_marker(cluster, generation, own))) {
         *out = (struct bucket_outcome){ .fault = BUCKET_FAULT_NONE };
-    } else if (marker->size_bytes < word_bytes + hex_bytes ||
-               text_parse_hex(bytes_make(marker->base + word_bytes, hex_bytes), owner.bytes,
-                   sizeof(owner.bytes)) != STATUS_OK) {
+    } else if (!cold_layout_parse_marker(*marker, &owner)) {
         *out = (struct bucket_outcome){ BUCKET_FAULT_OTHER_CLUSTER,
             "the object `owner` under the prefix is damaged, or was not written by TideMQ. Delete"
             " it if the prefix is this cluster's, or choose another prefix" };

@@ -7,6 +7,8 @@
  *       data-NUMBER      whole blocks, unchanged and in order
  *       index            one struct cold_chunk for each chunk, little endian
  *       condemned-TIME   empty; the upload was found obsolete at this cluster time
+ *       tail-FIRSTEND    only in the folder with version and id 0: whole blocks [FIRST, END)
+ *   CLUSTER/points/INDEX   the manifest of a restore point (net/proto/point.h)
  *
  * A *chunk* is a run of whole blocks within one object. It is the unit of reading and checking. */
 #pragma once
@@ -42,19 +44,31 @@ uint32_t cold_layout_find(struct cold_index index, uint64_t block);
 bool cold_layout_has_chunk(const struct cold_chunk *chunk, struct bytes bytes, uint64_t position);
 
 /* In the order of their keys. COLD_FOLDER stands for the beginning that an upload's keys share. */
-enum cold_kind { COLD_FOLDER, COLD_CONDEMNED, COLD_DATA, COLD_INDEX };
+enum cold_kind { COLD_FOLDER, COLD_CONDEMNED, COLD_DATA, COLD_INDEX, COLD_TAIL };
 
 struct cold_key {
     struct upload_name name;
     enum cold_kind kind;
-    uint64_t number; /* of a data object, or the time of a condemnation */
+    uint64_t number; /* of a data object, the time of a condemnation, or cold_layout_tail() */
 };
+
+static inline uint64_t cold_layout_tail(uint32_t first, uint32_t end)
+{
+    return (uint64_t)first << 32 | end;
+}
 
 void cold_layout_cluster_key(struct uuid cluster, char out[COLD_KEY_BYTES]);
 void cold_layout_key(struct uuid cluster, struct cold_key key, char out[COLD_KEY_BYTES]);
 /* Returns false unless cold_layout_key() gives exactly this text for some object. */
 bool cold_layout_parse_key(struct uuid cluster, const char *text, struct cold_key *out);
 
+/* With the index 0, it writes the beginning that the keys of all manifests share. */
+void cold_layout_point_key(struct uuid cluster, uint64_t index, char out[COLD_KEY_BYTES]);
+/* Returns the index, or 0 if this is no key of a manifest. */
+uint64_t cold_layout_parse_point_key(struct uuid cluster, const char *text);
+
+/* Returns false unless the marker names a cluster. */
+bool cold_layout_parse_marker(struct bytes marker, struct uuid *out);
 struct bytes cold_layout_marker(
     struct uuid cluster, uint64_t generation, char out[COLD_MARKER_BYTES]);
 /* Compares an owner marker with this cluster's. `marker` is NULL if the object is missing. */

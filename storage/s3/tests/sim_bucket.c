@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/env_command.h"
 #include "base/env_http.h"
 #include "base/text.h"
 #include "storage/s3/s3_sign.h"
@@ -33,6 +34,7 @@ struct link {
     struct env_http http;
     struct sim_bucket *bucket; /* borrowed */
     struct env *env;           /* borrowed */
+    struct env_command command;
 };
 
 /* It lives in the request's impl, and its pointers are borrowed. */
@@ -426,6 +428,52 @@ static void op_cancel(UNUSED struct env_http *http, struct env_http_request *req
     env_timer_after_ms(exchange->env, &exchange->timer, 0, on_answered);
 }
 
+struct process {
+    struct env_timer timer;
+    struct env_command_request *request;
+};
+
+static void on_process_exit(struct env_timer *timer)
+{
+    struct env_req *req = &CONTAINER_OF(timer, struct process, timer)->request->req;
+
+    req->cb(req);
+}
+
+static void op_run(struct env_command *command, struct env_command_request *request)
+{
+    struct link *link = CONTAINER_OF(command, struct link, command);
+    struct process *process = (struct process *)(void *)request->req.impl;
+    const struct s3_credentials *keys = &link->bucket->credentials;
+    uint64_t life_ms = prng_between(&link->bucket->prng, 10000, 60000);
+    char expiry[TEXT_TIME_BYTES];
+
+    ASSERT(strcmp(request->words[2], "the queue") == 0 && request->words[3] == NULL);
+    text_time(env_wall_ms(link->env) + life_ms, expiry);
+    (void)text_format((char *)request->output, request->output_bytes,
+        "{\"Version\": 1, \"AccessKeyId\": \"%s\", \"SecretAccessKey\": \"%s\","
+        " \"SessionToken\": \"%s\", \"Expiration\": \"%s\"}",
+        keys->access_key, keys->secret, keys->token, expiry);
+    request->req.result = strlen((const char *)request->output);
+    request->req.status = link->bucket->faults.process_fails ? STATUS_IO : STATUS_OK;
+    *process = (struct process){ .request = request };
+    if (!link->bucket->faults.process_hangs)
+        env_timer_after_ms(link->env, &process->timer, life_ms / 1000, on_process_exit);
+}
+
+static void op_kill(struct env_command *command, struct env_command_request *request)
+{
+    request->req.status = STATUS_CANCELLED;
+    env_timer_after_ms(CONTAINER_OF(command, struct link, command)->env,
+        &((struct process *)(void *)request->req.impl)->timer, 0, on_process_exit);
+}
+
+static bool op_may_name(
+    UNUSED struct env_command *command, UNUSED struct env_file *file, UNUSED const char *path)
+{
+    return true;
+}
+
 struct sim_bucket *sim_bucket_create(struct env_sim_world *world, uint64_t seed, uint64_t wall_ms)
 {
     struct sim_bucket *bucket = (struct sim_bucket *)calloc(1, sizeof(*bucket));
@@ -451,8 +499,10 @@ void sim_bucket_attach(struct sim_bucket *bucket, struct env *env)
     /* The link is in the bucket's memory, so that it does not count as a leak of the node. */
     struct link *link = (struct link *)mem_alloc(&bucket->mem, sizeof(*link));
 
-    *link = (struct link){ { op_submit, op_cancel }, bucket, env };
+    *link =
+        (struct link){ { op_submit, op_cancel }, bucket, env, { op_run, op_kill, op_may_name } };
     env->http = &link->http;
+    env->command = &link->command;
 }
 
 struct bucket_settings sim_bucket_settings(const char *credentials_file)
@@ -468,8 +518,8 @@ struct bucket_settings sim_bucket_settings(const char *credentials_file)
 
 void sim_bucket_set_credentials(struct sim_bucket *bucket, const char *text)
 {
-    const char *problem =
-        s3_credentials_parse(&bucket->mem, bytes_from_text(text), "default", &bucket->credentials);
+    const char *problem = s3_credentials_parse(&bucket->mem, bytes_from_text(text), "default",
+        &bucket->credentials, &(struct s3_source){ .process = "" });
 
     ASSERT(problem == NULL);
 }

@@ -15,12 +15,15 @@
 /* The text of a credentials file that a new bucket accepts. */
 #define SIM_BUCKET_CREDENTIALS                                                                     \
     "[default]\naws_access_key_id = sim\naws_secret_access_key = sim-secret\n"
+/* The same with a process, which prints the credentials that the bucket accepts. */
+#define SIM_BUCKET_PROCESS "[default]\ncredential_process = /issue --role 'the queue'\n"
 
 /* Zero switches a fault off. */
 struct sim_bucket_faults {
     bool is_down;
     bool is_refusing; /* AccessDenied */
     bool ignores_range;
+    bool process_fails, process_hangs; /* the credential process */
     uint32_t slow_ms; /* added to each request; from ENV_HTTP_STALL_MS on, the response is lost */
     uint32_t page_objects_max;
 
@@ -62,7 +65,7 @@ struct sim_bucket;
 /* `wall_ms` is the true time at this moment. In a new world, that is the option wall_start_ms. */
 struct sim_bucket *sim_bucket_create(struct env_sim_world *world, uint64_t seed, uint64_t wall_ms);
 void sim_bucket_destroy(struct sim_bucket *bucket);
-/* Sets env->http. Call it after each start of a node. */
+/* Sets env->http and env->command. Call it after each start of a node. */
 void sim_bucket_attach(struct sim_bucket *bucket, struct env *env);
 /* Returns valid settings without a prefix. The caller writes the file to each node's disk. */
 struct bucket_settings sim_bucket_settings(const char *credentials_file);

@@ -2,6 +2,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
+#include "storage/s3/s3_issuer.h"
 #include "storage/s3/s3_response.h"
 #include "storage/s3/s3_sign.h"
 
@@ -14,6 +15,7 @@ static struct bucket_settings settings = { .url = "https://s3.amazonaws.com/exam
     .style = BUCKET_STYLE_VIRTUAL_HOST };
 static struct s3_request request;
 static struct s3_page page;
+static struct s3_source source;
 
 Test(s3_formats, signatures_match_the_published_examples)
 {
@@ -120,20 +122,21 @@ Test(s3_formats, uncertain_responses_are_never_a_success)
 
 Test(s3_formats, a_reason_quotes_the_server_as_plain_text)
 {
-    const char *body = "<Error><Code>KMS.Odd</Code><Message>no \x1b[2J\"key\"</Message></Error>";
+    const char *body =
+        "<Error><Code>KMS.Odd</Code><Message>no\n\xC2\x9B[2J\"key\"</Message></Error>";
     struct s3_call call = { .method = S3_PUT };
 
     request.http.response = (struct env_http_response){
         .code = 400, .body = (uint8_t *)body, .body_bytes = strlen(body), .is_whole = true
     };
     cr_assert_eq(s3_response_judge(&request, &call, &page), S3_VERDICT_REFUSED);
-    cr_assert_not_null(strstr(call.outcome.reason, "(HTTP 400, KMS.Odd: no  [2J?key?)"), "%s",
+    cr_assert_not_null(strstr(call.outcome.reason, "(HTTP 400, KMS.Odd: no ??[2J?key?)"), "%s",
         call.outcome.reason);
 }
 
 #define RULE(status, prefix, action)                                                               \
     "<Rule><Status>" status "</Status><Filter><Prefix>" prefix "</Prefix></Filter>" action "</"    \
-                                                                                           "Rule>"
+    "Rule>"
 #define EXPIRES(days) "<Expiration><Days>" days "</Days></Expiration>"
 #define MOVES(days, class)                                                                         \
     "<Transition><Days>" days "</Days><StorageClass>" class "</StorageClass></Transition>"
@@ -177,20 +180,53 @@ Test(s3_formats, credentials_are_read_as_editors_save_them)
         "# aws_access_key_id = old\r\n"
         "\taws_secret_access_key=\"a#b=\"\r\n"
         "[bad]\naws_access_key_id=a\001b\naws_secret_access_key=s\n"
-        "[role]\ncredential_process=program\n"
+        "[role]\nweb_identity_token_file=/token\nrole_arn=queue\n" /* Nothing names a server. */
         "[profile last]\naws_access_key_id:i\naws_secret_access_key=s\naws_session_token=t==");
     struct mem mem;
 
     mem_init(&mem, 0);
-    cr_assert_null(s3_credentials_parse(&mem, file, "last", &keys));
+    cr_assert_null(s3_credentials_parse(&mem, file, "last", &keys, &source));
     cr_assert_str_eq(keys.token, "t==");
-    cr_assert_null(s3_credentials_parse(&mem, file, "work", &keys));
-    cr_assert_not_null(s3_credentials_parse(&mem, file, "bad", &keys));
-    cr_assert_not_null(s3_credentials_parse(&mem, file, "role", &keys));
-    cr_assert_not_null(s3_credentials_parse(&mem, file, "default", &keys));
-    cr_assert_not_null(s3_credentials_parse(&mem, BYTES_LITERAL(""), "work", &keys));
+    cr_assert_null(s3_credentials_parse(&mem, file, "work", &keys, &source));
+    cr_assert_not_null(s3_credentials_parse(&mem, file, "bad", &keys, &source));
+    cr_assert_not_null(s3_credentials_parse(&mem, file, "role", &keys, &source));
+    cr_assert_not_null(s3_credentials_parse(&mem, file, "default", &keys, &source));
+    cr_assert_not_null(s3_credentials_parse(&mem, BYTES_LITERAL(""), "work", &keys, &source));
     cr_assert_str_eq(keys.access_key, "id");
     cr_assert_str_eq(keys.secret, "a#b=");
     cr_assert_str_eq(keys.token, "");
     mem_deinit(&mem);
+}
+
+Test(s3_formats, a_process_is_split_into_words_without_a_shell)
+{
+    struct bytes file = BYTES_LITERAL(
+        "[default]\ncredential_process = \"/my tools/issue\"  -r'a b' $HOME;x ''\r\n");
+    char *words[S3_ISSUER_WORDS_MAX + 1], unclosed[] = "issue 'a";
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    cr_assert_null(s3_credentials_parse(&mem, file, "default", &keys, &source));
+    cr_assert_str_eq(keys.access_key, "");
+    cr_assert(s3_issuer_split(source.process, words));
+    cr_assert_str_eq(words[0], "/my tools/issue");
+    cr_assert_str_eq(words[1], "-ra b");
+    cr_assert_str_eq(words[2], "$HOME;x");
+    cr_assert_str_eq(words[3], "");
+    cr_assert_null(words[4]);
+    cr_assert_not(s3_issuer_split(unclosed, words));
+    mem_deinit(&mem);
+}
+
+Test(s3_formats, expirations_are_parsed_in_any_zone)
+{
+    const char *const equal[] = { "2028-02-29T23:30:05Z", "2028-03-01T01:00:05.123456+01:30",
+        "2028-02-29T22:30:05-0100", "2028-02-29T23:30:05" };
+    const char *const invalid[] = { "", "2028-13-01T00:00:00Z", "2028-01-01", "soon",
+        "2028-01-01T00:00:00+1", "2028-01-01T00:00:00Zx" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(equal); i++)
+        cr_assert_eq(s3_issuer_parse_time(equal[i]), UINT64_C(1835479805000), "%s", equal[i]);
+    for (size_t i = 0; i < ARRAY_COUNT(invalid); i++)
+        cr_assert_eq(s3_issuer_parse_time(invalid[i]), 0, "%s", invalid[i]);
 }

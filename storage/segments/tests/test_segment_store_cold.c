@@ -2,6 +2,7 @@
  * again. Method: a replica drops its blocks, and loses power at a drawn moment. */
 #include <criterion/criterion.h>
 
+#include "net/proto/format.h"
 #include "storage/segments/segment_store_cold.h"
 #include "storage/segments/segment_store_private.h"
 #include "storage/tests/segment_store_fixture.h"
@@ -83,4 +84,41 @@ Test(segment_store_cold, a_drop_stays_complete_after_corruption)
         cr_assert_eq(segment_first_needed(segment), 0);
         segment_store_fixture_free(&fixture);
     }
+}
+
+Test(segment_store_cold, a_copy_goes_only_with_a_recent_proof)
+{
+    struct fixture_append what = {
+        .segment = fixture_segment(1, 1, 1), .count = 1, .replica_count = 3
+    };
+    struct meta_segment row = { .id = what.segment,
+        .state = META_SEGMENT_SEALED,
+        .length = LENGTH,
+        .is_released = true,
+        .read_ms = 4000,
+        .upload = { .id = 1, .version = 1, .length = LENGTH, .index_bytes = 20 } };
+    struct segment_store_fixture fixture;
+
+    segment_store_fixture_open(&fixture, 1);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    segment_store_fixture_append_some(&fixture, &what, LENGTH);
+    struct segment_store *store = fixture.store;
+    struct segment *segment = segment_table_find(&store->table, what.segment);
+    store->format = FORMAT_CUSTODY;
+    store->cold = (struct cold_policy){
+        .trusts_bucket = true, .time_ms = 9000, .keep_local_ms = 10000, .read_since_ms = 5000
+    };
+    segment_store_seal(store, what.segment, LENGTH, 5);
+    segment_store_cold_on_row(store, &row);
+    cr_expect_eq(segment_store_cold_judge(store, segment, false), COLD_KEEP);
+    cr_expect_eq(segment_store_cold_judge(store, segment, true), COLD_NEEDS_READ);
+    row.read_ms = 6000;
+    segment_store_cold_on_row(store, &row);
+    cr_expect_eq(segment_store_cold_judge(store, segment, true), COLD_NEEDS_LISTING);
+    segment->cold.plan.checked_ms = env_now_ms(store->env);
+    cr_expect_eq(segment_store_cold_judge(store, segment, true), COLD_MAY_GO);
+    row.damaged_end = 1;
+    segment_store_cold_on_row(store, &row);
+    cr_expect_eq(segment_store_cold_judge(store, segment, true), COLD_KEEP);
+    segment_store_fixture_free(&fixture);
 }

@@ -1,6 +1,8 @@
 /* `bucket status` and `bucket detach`; see admin_bucket.h. */
 #include "tools/admin/cluster/admin_bucket.h"
 
+#include "base/text.h"
+#include "net/proto/point.h"
 #include "net/proto/probe.h"
 #include "net/proto/space.h"
 #include "tools/admin/cluster/admin_cluster.h"
@@ -79,6 +81,28 @@ static void put_settings(struct json_value *object, const struct admin_view *vie
     json_put_text(object, "encryption", admin_bucket_encryptions[settings.encryption]);
     json_put_u64(object, "keepLocalMs", settings.keep_local_ms);
     json_put_u64(object, "graceMs", settings.grace_ms);
+    json_put_u64(object, "uploadWithinMs", settings.within_ms);
+    json_put_u64(object, "uploadRate", settings.upload_rate);
+    json_put_text(object, "proxy", settings.proxy[0] != 0 ? settings.proxy : NULL);
+}
+
+static void put_point(struct json_value *object, const struct admin_meta *meta)
+{
+    const struct meta_row *row = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    char taken[TEXT_TIME_BYTES];
+
+    if (row == NULL || row->cluster.bucket.size_bytes == 0 || row->cluster.format < FORMAT_CUSTODY)
+        return;
+    json_put_bool(object, "hasPassphrase", row->cluster.has_point_key);
+    json_put_text(object, "restorePoint", NULL);
+    if (row->cluster.point.index == 0)
+        return;
+    struct json_value *point = json_make_object();
+    text_time(row->cluster.point.time_ms, taken);
+    json_put_text(point, "taken", taken);
+    json_put_u64(point, "ageMs", point_age_ms(&row->cluster, env_wall_ms(meta->admin->env)));
+    json_put_bool(point, "withSecrets", row->cluster.point.has_secrets);
+    json_put(object, "restorePoint", point);
 }
 
 /* Adds the shares of the replicas that have not answered, from the segments' rows. They are taken
@@ -141,6 +165,7 @@ struct json_value *admin_bucket_json(struct admin_meta *meta)
     bool has_space = admin_storage_copies(meta, &copies);
 
     put_settings(object, &meta->view);
+    put_point(object, meta);
     admin_storage_members(&meta->view, &members);
     for (uint32_t i = 0; i < members.count; i++) {
         struct json_value *node = node_json(meta, &members.nodes[i]);

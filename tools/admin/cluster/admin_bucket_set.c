@@ -3,8 +3,11 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "meta/security/seal.h"
+#include "net/proto/point.h"
 #include "tools/admin/cluster/admin_bucket.h"
 #include "tools/admin/cluster/admin_cluster.h"
+#include "tools/admin/cluster/admin_passphrase.h"
 #include "tools/admin/cluster/admin_storage.h"
 #include "tools/admin/cluster/bucket_check.h"
 
@@ -26,8 +29,8 @@ static int take_text(struct admin *admin, const char *name, const char *text, ch
 }
 
 /* `words` ends with NULL. */
-static int take_choice(struct admin *admin, const struct admin_args *args, const char *name,
-    const char *const *words, uint8_t *value)
+static int take_choice(struct admin *admin, const struct admin_args *args, const char *what,
+    const char *name, const char *const *words, uint8_t *value)
 {
     const char *text = admin_args_text(args, name, words[*value]);
 
@@ -35,23 +38,34 @@ static int take_choice(struct admin *admin, const struct admin_args *args, const
         if (strcmp(words[*value], text) == 0)
             return ADMIN_DONE;
     }
-    return admin_fail(admin, ADMIN_USAGE, "bucket set",
-        args->flags[admin_args_index(args, name)]->choices, "--%s has no such choice", name);
+    return admin_fail(admin, ADMIN_USAGE, what, args->flags[admin_args_index(args, name)]->choices,
+        "--%s has no such choice", name);
+}
+
+struct bucket_settings admin_bucket_defaults(void)
+{
+    return (struct bucket_settings){ .region = "us-east-1",
+        .profile = "default",
+        .keep_local_ms = 6 * HOUR_MS,
+        .grace_ms = 24 * HOUR_MS,
+        .generation = NO_GENERATION };
 }
 
 /* A flag that is not given keeps its value, so that changing one cannot turn the encryption off. */
-static int take_flags(
-    struct admin *admin, const struct admin_args *args, struct bucket_settings *out)
+int admin_bucket_take_flags(struct admin *admin, const struct admin_args *args, const char *what,
+    struct bucket_settings *out)
 {
     const struct {
         const char *name;
         char *text;
     } texts[] = { { "credentials-file", out->credentials_file }, { "profile", out->profile },
-        { "region", out->region }, { "ca-file", out->ca_file }, { "kms-key", out->kms_key } };
+        { "region", out->region }, { "ca-file", out->ca_file }, { "kms-key", out->kms_key },
+        { "proxy", out->proxy } };
 
     ADMIN_TRY(take_text(admin, "URL", args->words[0], out->url));
-    ADMIN_TRY(take_choice(admin, args, "style", admin_bucket_styles, &out->style));
-    ADMIN_TRY(take_choice(admin, args, "encryption", admin_bucket_encryptions, &out->encryption));
+    ADMIN_TRY(take_choice(admin, args, what, "style", admin_bucket_styles, &out->style));
+    ADMIN_TRY(
+        take_choice(admin, args, what, "encryption", admin_bucket_encryptions, &out->encryption));
     if (strncmp(out->url, "https:", strlen("https:")) != 0)
         out->ca_file[0] = 0;
     if (out->encryption != BUCKET_ENCRYPTION_KMS)
@@ -61,16 +75,40 @@ static int take_flags(
             ADMIN_TRY(take_text(
                 admin, texts[i].name, admin_args_text(args, texts[i].name, ""), texts[i].text));
     }
-    out->keep_local_ms = admin_args_number(args, "keep-local", out->keep_local_ms);
-    out->grace_ms = admin_args_number(args, "grace", out->grace_ms);
     const char *problem = out->credentials_file[0] == 0 ? "--credentials-file is missing"
                                                         : bucket_settings_check(out);
-    return problem == NULL ? ADMIN_DONE
-                           : admin_fail(admin, ADMIN_USAGE, "bucket set", admin_bucket_set.example,
-                                 "%s", problem);
+    const char *hint = strcmp(what, "bucket set") == 0 ? admin_bucket_set.example : NULL;
+    return problem == NULL ? ADMIN_DONE : admin_fail(admin, ADMIN_USAGE, what, hint, "%s", problem);
 }
 
-static enum admin_code code_of(enum bucket_fault fault)
+static int take_flags(
+    struct admin *admin, const struct admin_args *args, struct bucket_settings *out)
+{
+    out->keep_local_ms = admin_args_number(args, "keep-local", out->keep_local_ms);
+    out->grace_ms = admin_args_number(args, "grace", out->grace_ms);
+    out->within_ms = admin_args_number(args, "upload-within", out->within_ms);
+    out->upload_rate = admin_args_number(args, "upload-rate", out->upload_rate);
+    if (out->within_ms != 0 && out->within_ms < POINT_WITHIN_MS_MIN)
+        return admin_fail(admin, ADMIN_USAGE, "--upload-within", NULL,
+            "the time must be at least 1m, or 0s to turn it off");
+    return admin_bucket_take_flags(admin, args, "bucket set", out);
+}
+
+/* The passphrase itself does not leave this host. */
+static int take_passphrase(struct admin *admin, const char *path, struct seal_salted *out)
+{
+    struct admin_passphrase passphrase = { "" };
+    int code = admin_passphrase_read(admin, path, &passphrase);
+
+    if (code == ADMIN_DONE)
+        code = admin_passphrase_check(admin, &passphrase);
+    if (code == ADMIN_DONE)
+        seal_salted_derive(admin->env, bytes_from_text(passphrase.text), out);
+    explicit_bzero(&passphrase, sizeof(passphrase));
+    return code;
+}
+
+enum admin_code admin_bucket_code_of(enum bucket_fault fault)
 {
     if (fault == BUCKET_FAULT_UNREACHABLE || fault == BUCKET_FAULT_TLS)
         return ADMIN_UNREACHABLE;
@@ -113,34 +151,29 @@ static int probe(struct admin *admin, const struct meta_node *node, enum bucket_
         memcpy(rule, outcome.reason, sizeof(outcome.reason));
     if (outcome.fault == BUCKET_FAULT_NONE || is_unclaimed)
         return ADMIN_DONE;
-    return admin_fail(admin, code_of(outcome.fault), "bucket set", NULL, "%.*s: %s: %s",
-        ADMIN_TEXT(node->name), bucket_fault_name(outcome.fault), outcome.reason);
+    return admin_fail(admin, admin_bucket_code_of(outcome.fault), "bucket set", NULL,
+        "%.*s: %s: %s", ADMIN_TEXT(node->name), bucket_fault_name(outcome.fault), outcome.reason);
 }
 
-static int check_format(struct admin *admin, const struct bucket_settings *settings)
+static int check_format(
+    struct admin *admin, const struct bucket_settings *settings, bool has_passphrase)
 {
-    struct bucket_url url;
-    bool is_plain =
-        bucket_url_parse(settings->url, &url) == NULL && bucket_url_has_plain_name(&url);
-    uint32_t needed = is_plain ? FORMAT_COLD : FORMAT_CUSTODY;
+    uint32_t needed = has_passphrase ? FORMAT_CUSTODY : bucket_settings_format(settings);
     uint32_t format = admin_view_format(&admin->service->view);
 
     if (format >= needed)
         return ADMIN_DONE;
     return admin_fail(admin, ADMIN_CONFLICT, "bucket set",
         "upgrade every node, then run `tidectl cluster upgrade finalize`",
-        "a bucket%s needs format %u, and the cluster is at %u", is_plain ? "" : " of this name",
-        needed, format);
+        "a bucket%s needs format %u, and the cluster is at %u",
+        needed == FORMAT_COLD ? "" : " with this name or these flags", needed, format);
 }
 
-static int set(struct admin *admin, const struct admin_args *args, struct json_value **out)
+static int change(
+    struct admin *admin, const struct admin_args *args, struct bytes key, struct json_value **out)
 {
     const struct admin_view *view = &admin->service->view;
-    struct bucket_settings settings = { .region = "us-east-1",
-        .profile = "default",
-        .keep_local_ms = 6 * HOUR_MS,
-        .grace_ms = 24 * HOUR_MS,
-        .generation = NO_GENERATION };
+    struct bucket_settings settings = admin_bucket_defaults();
     bool is_same =
         admin_bucket_settings(view, &settings) && strcmp(settings.url, args->words[0]) == 0;
     bool is_move = !is_same && !admin_args_has(args, "force") && bucket_check_has_uploads(view);
@@ -151,7 +184,7 @@ static int set(struct admin *admin, const struct admin_args *args, struct json_v
     char rule[BUCKET_REASON_BYTES] = "";
 
     ADMIN_TRY(take_flags(admin, args, &settings));
-    ADMIN_TRY(check_format(admin, &settings));
+    ADMIN_TRY(check_format(admin, &settings, key.size_bytes > 0));
     if (!is_same && !is_move && bucket_check_has_uploads(view))
         admin_advise(admin, "Dropped messages are unreadable unless this URL has their objects.");
     admin_storage_members(view, &members);
@@ -178,26 +211,39 @@ static int set(struct admin *admin, const struct admin_args *args, struct json_v
     bucket_settings_encode(&encoded, &settings);
     return admin_bucket_change(admin,
         &(struct meta_command){ .type = META_BUCKET_SET,
+            .position = admin_args_has(args, "without-secrets") ? POINT_FORGET_KEY : 0,
+            .payload = key,
             .row = { .table = META_TABLE_CLUSTER, .cluster.bucket = writer_slice(&encoded) } },
         out);
 }
 
+static int set(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    const char *path = admin_args_text(args, "passphrase-file", NULL);
+    struct seal_salted key;
+
+    if (path == NULL)
+        return change(admin, args, BYTES_NONE, out);
+    ADMIN_TRY(take_passphrase(admin, path, &key));
+    int code = change(admin, args, bytes_make(&key, sizeof(key)), out);
+    explicit_bzero(&key, sizeof(key));
+    return code;
+}
+
 static const struct admin_flag flags[] = {
-    ADMIN_FLAG(
-        TEXT, "credentials-file", "FILE", "path of an AWS credentials file on every storage node"),
-    ADMIN_FLAG(TEXT, "profile", "NAME", "section of that file (default: default)"),
+    ADMIN_BUCKET_FLAGS("every storage node"),
     ADMIN_FLAG(DURATION, "keep-local", "TIME",
         "how long messages also stay on the disks, if they have space (default: 6h)"),
     ADMIN_FLAG(DURATION, "grace", "TIME",
         "how long objects stay after their retention has ended (default: 24h)"),
-    ADMIN_FLAG(TEXT, "region", "NAME", "region of the bucket (default: us-east-1)"),
-    ADMIN_FLAG(TEXT, "style", "STYLE", "path (the default) or virtual-host",
-        .choices = "path|virtual-host"),
-    ADMIN_FLAG(TEXT, "ca-file", "FILE", "path of a private CA's certificate on every storage node"),
-    ADMIN_FLAG(TEXT, "encryption", "KIND",
-        "server-side encryption: default (the bucket's own), s3 or kms",
-        .choices = "default|s3|kms"),
-    ADMIN_FLAG(TEXT, "kms-key", "ID", "key for --encryption kms"),
+    ADMIN_FLAG(DURATION, "upload-within", "TIME",
+        "greatest age of the newest restore point, from 1m (default: 0s, which is off)"),
+    ADMIN_FLAG(SIZE, "upload-rate", "SIZE",
+        "maximum bytes per second that each storage node uploads (default: 0, no limit)"),
+    ADMIN_FLAG(TEXT, "passphrase-file", "FILE",
+        "add the users' secrets to restore points, encrypted with the first line of FILE"),
+    ADMIN_FLAG(BOOL, "without-secrets", "", "forget the passphrase, and add no more secrets",
+        .not_with = "passphrase-file"),
     ADMIN_FLAG(BOOL, "force", "", "accept a new URL although it may lack uploaded segments"),
     { 0 },
 };

@@ -209,6 +209,9 @@ static void add_bucket(struct line line, struct bytes encoded)
     add_text(line, "credentials-file", bytes_from_text(settings.credentials_file));
     add_text(line, "profile", bytes_from_text(settings.profile));
     add_text(line, "ca-file", bytes_from_text(settings.ca_file));
+    add_text(line, "proxy", bytes_from_text(settings.proxy));
+    add_number(line, "upload-within-ms", settings.within_ms);
+    add_number(line, "upload-rate", settings.upload_rate);
 }
 
 static void add_cluster(struct line line, const struct meta_cluster *cluster)

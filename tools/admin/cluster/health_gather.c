@@ -357,8 +357,10 @@ static void ask_voters(struct admin_meta *meta, struct health_facts *facts)
             after_ms(meta, NODE_MS / 2), &answer);
         if (!facts->has_leader)
             member->is_alive = answer.status == STATUS_OK;
-        if (answer.status == STATUS_OK && answer.meta.time_ms != 0) /* the leader alone knows it */
+        if (answer.status == STATUS_OK && answer.meta.time_ms != 0) { /* Only the leader has it. */
+            facts->time_ms = answer.meta.time_ms;
             facts->time_apart_ms = answer.meta.apart_ms;
+        }
     }
     struct witness_answer *standings = (struct witness_answer *)mem_alloc(
         meta->admin->mem, VOTERS_LISTED_MAX * sizeof(*standings));

@@ -3,12 +3,26 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
+#include "net/proto/point.h"
 #include "tools/backup/backup_manifest.h"
 #include "tools/backup/core/walk.h"
 
 #define MANIFEST_HEAD_BYTES 27u
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
+
+/* The bytes stand for the manifest of a restore point, and then for the catalog in one. */
+static void try_point(struct mem *mem, struct bytes in)
+{
+    const struct bytes objects[] = { in, point_manifest_encode(mem, in, BYTES_NONE) };
+    struct point_manifest manifest;
+
+    for (size_t i = 0; i < ARRAY_COUNT(objects); i++) {
+        if (point_manifest_decode(mem, objects[i], &manifest) == STATUS_OK)
+            point_manifest_deinit(&manifest, mem);
+    }
+    mem_free(mem, (void *)(uintptr_t)objects[1].base);
+}
 
 static void try_catalog(struct mem *mem, uint8_t *bytes, size_t size_bytes)
 {
@@ -17,6 +31,7 @@ static void try_catalog(struct mem *mem, uint8_t *bytes, size_t size_bytes)
     uint32_t crc = crc32c(0, bytes, size_bytes - sizeof(crc));
 
     memcpy(bytes + size_bytes - sizeof(crc), &crc, sizeof(crc));
+    try_point(mem, bytes_make(bytes, size_bytes));
     if (catalog_decode(mem, bytes_make(bytes, size_bytes), &catalog) != STATUS_OK)
         return;
     char *text = backup_manifest_encode(mem, &catalog, crc);

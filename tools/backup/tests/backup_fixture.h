@@ -7,7 +7,7 @@
 #include "base/checksum.h"
 #include "compute/shard/core/ops/shard_core.h"
 #include "net/proto/record.h"
-#include "tools/backup/core/catalog.h"
+#include "net/proto/catalog.h"
 #include "tools/backup/core/walk.h"
 
 #define FIXTURE_BLOCKS 5u

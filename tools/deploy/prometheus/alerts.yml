@@ -188,6 +188,13 @@ groups:
         annotations:
           summary: "A lifecycle rule of the bucket deletes or archives objects. Run `tidectl bucket status`."
           runbook: docs/operating/runbooks/bucket.md#a-lifecycle-rule-removes-objects
+      - alert: TideMQRestorePointOld
+        expr: max by (cluster) (tidemq_meta_restore_point_age_seconds) > (max by (cluster) (tidemq_meta_restore_point_limit_seconds) > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest restore point in the bucket is too old. Run `tidectl bucket status`."
+          runbook: docs/operating/runbooks/bucket.md#the-restore-point-is-too-old
       - alert: TideMQObjectsDamaged
         expr: max by (cluster) (tidemq_storage_bucket_damaged_segments_count) > 0
         for: 5m

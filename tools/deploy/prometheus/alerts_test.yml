@@ -409,6 +409,14 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQBucketLifecycleRule"})', exp_samples: []}
       - {eval_time: 120m, expr: 'count(ALERTS{alertname="TideMQBucketLifecycleRule",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: RestorePointOld
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_restore_point_age_seconds{cluster="c",instance="a"}', values: 30x30 61x90}
+      - {series: 'tidemq_meta_restore_point_limit_seconds{cluster="c",instance="a"}', values: 60x120}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQRestorePointOld"})', exp_samples: []}
+      - {eval_time: 120m, expr: 'count(ALERTS{alertname="TideMQRestorePointOld",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: ObjectsDamaged
     interval: 1m
     input_series:

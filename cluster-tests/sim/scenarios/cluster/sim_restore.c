@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/cold/sim_cold_restore.h"
 #include "meta/billing/core/ledger.h"
 #include "net/proto/backup.h"
 
@@ -469,6 +470,30 @@ static void begin_again(struct sim_restore *restore, const char *what, enum stat
     later(restore, AGAIN_MS);
 }
 
+static void finish(struct sim_restore *restore)
+{
+    enter(restore, DONE);
+    restore->op->world->deeds[SIM_DEED_RESTORE]++;
+    for (uint32_t i = 0; i < restore->clients->process_count; i++)
+        restore->clients->processes[i].tries = 0; /* C9 is about one shard, and these are new */
+    restore->op->world->is_pause = false;
+}
+
+static void restore_from_bucket(struct sim_restore *restore)
+{
+    const struct sim_cold_restored *restored = sim_cold_restore_step(restore->op->world->cold);
+
+    if (restored == NULL) {
+        later(restore, AGAIN_MS);
+        return;
+    }
+    restore->instance = restore->op->instance;
+    restore->first_shard = restored->first_shard;
+    for (uint32_t i = 0; i < restore->size.shard_count; i++)
+        restore->logs[i].end = restored->ends[i];
+    finish(restore);
+}
+
 static void on_command(struct meta_client_call *call)
 {
     struct sim_restore *restore = (struct sim_restore *)call->context;
@@ -487,11 +512,7 @@ static void on_command(struct meta_client_call *call)
         restore->replica = 0;
         restore->length = UINT64_MAX;
     } else if (++restore->at == restore->step_count) {
-        enter(restore, DONE);
-        restore->op->world->deeds[SIM_DEED_RESTORE]++;
-        for (uint32_t i = 0; i < restore->clients->process_count; i++)
-            restore->clients->processes[i].tries = 0; /* C9 is about one shard, and these are new */
-        restore->op->world->is_pause = false;
+        finish(restore);
         return;
     }
     later(restore, 0);
@@ -595,6 +616,8 @@ static void go_on(struct env_timer *timer)
     if (restore->phase == PAUSING || restore->is_listing ||
         meta_client_watch_index(restore->meta) < restore->barrier) {
         later(restore, AGAIN_MS);
+    } else if (restore->op->world->cold != NULL) {
+        restore_from_bucket(restore);
     } else if (restore->phase == BARRIER) {
         ask_meta(restore, (struct meta_client_call){ .method = META_BARRIER }, on_barrier);
     } else if (restore->phase == CUTTING) {
@@ -694,6 +717,8 @@ const char *sim_restore_end(struct sim_restore *restore)
 {
     char last[sizeof(restore->why)];
 
+    if (restore != NULL && restore->phase != DONE)
+        sim_cold_mend(restore->op->world->cold);
     for (uint64_t ms = 0; restore != NULL && restore->phase != DONE && ms < END_MS_MAX; ms += 100) {
         wait_ms(restore, 100);
         sim_operator_replace(restore->op);

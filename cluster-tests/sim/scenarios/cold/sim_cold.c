@@ -4,8 +4,7 @@
 #include "cluster-tests/sim/scenarios/cold/sim_cold_private.h"
 #include "tools/admin/cluster/admin_bucket.h"
 
-#define CREDENTIALS_FILE "/credentials"
-#define SECOND_US        UINT64_C(1000000)
+#define SECOND_US UINT64_C(1000000)
 
 void sim_cold_draw(struct sim_options *options)
 {
@@ -56,7 +55,7 @@ static void run_command(struct sim_program *program)
     if (cold->keep_local != NULL) {
         static_assert(SIM_COLD_GRACE_MS == 2000, "the flag below");
         args.words[args.word_count++] = SIM_BUCKET_URL;
-        set_flag(&args, "credentials-file", CREDENTIALS_FILE);
+        set_flag(&args, "credentials-file", SIM_COLD_CREDENTIALS);
         set_flag(&args, "keep-local", cold->keep_local);
         set_flag(&args, "grace", "2s");
     }
@@ -68,6 +67,8 @@ static void run_command(struct sim_program *program)
     sim_world_say(
         cold->world, "bucket %s: exit code %d %s", command->verb, cold->code, admin->error.text);
     json_release(result);
+    if (cold->code == ADMIN_DONE && cold->world->options.restore != 0)
+        sim_cold_restore_set_key(cold, admin);
 }
 
 void sim_cold_command(struct sim_cold *cold, const char *keep_local)
@@ -97,9 +98,10 @@ static void operate(struct sim_cold *cold)
 
     if (sim_program_runs(&cold->tidectl) || (is_set && prng_chance(&cold->prng, 880)))
         return;
-    sim_cold_command(cold, is_set && prng_chance(&cold->prng, 500)
-                               ? NULL
-                               : keep_locals[prng_below(&cold->prng, ARRAY_COUNT(keep_locals))]);
+    sim_cold_command(
+        cold, is_set && cold->world->options.restore == 0 && prng_chance(&cold->prng, 500)
+                  ? NULL
+                  : keep_locals[prng_below(&cold->prng, ARRAY_COUNT(keep_locals))]);
     if (prng_chance(&cold->prng, 150))
         cold->tidectl.waits_left = (uint32_t)prng_between(&cold->prng, 1, 16);
 }
@@ -112,9 +114,17 @@ static void on_object(void *context, struct env *env, enum sim_bucket_event even
     struct sim_cold *cold = (struct sim_cold *)context;
     struct cold_key key;
 
-    if (!cold_layout_parse_key(cold->world->cluster, object->key, &key))
+    if (cold_layout_parse_key(cold->world->cluster, object->key, &key)) {
+        if (event == SIM_BUCKET_DELETE && key.kind != COLD_CONDEMNED)
+            sim_cold_points_judge(cold, &key);
+        if (!upload_name_is_tails(&key.name))
+            sim_cold_ledger_on_object(&cold->ledger, env, event, &key);
+    } else if (cold_layout_parse_point_key(cold->world->cluster, object->key) == 0) {
         return;
-    sim_cold_ledger_on_object(&cold->ledger, env, event, &key);
+    } else if (event == SIM_BUCKET_PUT) {
+        sim_cold_points_judge(cold, NULL);
+        cold->ledger.figures.points++;
+    }
     if (event == SIM_BUCKET_PUT && object->size_bytes > 0 &&
         prng_chance(&cold->prng, cold->corrupt_puts))
         sim_bucket_change(cold->bucket, object->key, prng_below(&cold->prng, object->size_bytes));
@@ -131,7 +141,8 @@ static void damage_object(struct sim_cold *cold)
     const struct sim_bucket_object *object =
         sim_bucket_at(cold->bucket, (uint32_t)prng_below(&cold->prng, count));
     if (!cold_layout_parse_key(cold->world->cluster, object->key, &key) ||
-        object->size_bytes == 0 || sim_cold_ledger_row(&cold->ledger, key.name.id) == NULL)
+        object->size_bytes == 0 || key.name.id == 0 ||
+        sim_cold_ledger_row(&cold->ledger, key.name.id) == NULL)
         return;
     for (uint32_t i = 0; i < cold->damage_count; i++) {
         if (cold->damages[i].key.name.id == key.name.id)
@@ -160,6 +171,13 @@ static void damage_object(struct sim_cold *cold)
                         : SIM_BUCKET_ROTTEN);
 }
 
+/* In a third of the runs, the nodes get their credentials from a process. */
+static struct bytes credentials_file(const struct sim_cold *cold)
+{
+    return bytes_from_text(
+        cold->world->options.seed % 3 == 1 ? SIM_BUCKET_PROCESS : cold->credentials);
+}
+
 static void rotate_credentials(struct sim_cold *cold)
 {
     unsigned long long number = prng_next(&cold->prng);
@@ -171,8 +189,8 @@ static void rotate_credentials(struct sim_cold *cold)
     sim_bucket_set_credentials(cold->bucket, cold->credentials);
     for (uint32_t i = 0; i < cold->world->count; i++) {
         if (cold->world->nodes[i].role == SIM_STORAGE)
-            env_sim_disk_provide(cold->world->nodes[i].machine, CREDENTIALS_FILE,
-                bytes_from_text(cold->credentials));
+            env_sim_disk_provide(
+                cold->world->nodes[i].machine, SIM_COLD_CREDENTIALS, credentials_file(cold));
     }
 }
 
@@ -188,6 +206,8 @@ static void draw_fault(struct sim_cold *cold)
     faults->is_refusing = lot == 1;
     faults->slow_ms = (uint32_t)prng_below(&cold->prng, lot == 2 ? 1500 : lot == 3 ? 300 : 30);
     faults->ignores_range = prng_chance(&cold->prng, 100);
+    faults->process_fails = lot == 4;
+    faults->process_hangs = lot == 5 && prng_chance(&cold->prng, 300);
     faults->page_objects_max = (uint32_t)prng_below(&cold->prng, 20);
     for (size_t i = 0; i < ARRAY_COUNT(chances); i++)
         *chances[i] = lot >= 7 && prng_chance(&cold->prng, 400) ? 200 : 0;
@@ -231,7 +251,7 @@ void sim_cold_on_start(struct sim_cold *cold, struct sim_node *node)
 {
     if (cold == NULL || node->role != SIM_STORAGE || node->env == NULL)
         return;
-    env_sim_disk_provide(node->machine, CREDENTIALS_FILE, bytes_from_text(cold->credentials));
+    env_sim_disk_provide(node->machine, SIM_COLD_CREDENTIALS, credentials_file(cold));
     sim_bucket_attach(cold->bucket, node->env);
 }
 
@@ -239,8 +259,10 @@ void sim_cold_look(struct sim_cold *cold)
 {
     if (cold == NULL)
         return;
-    if (sim_world_now_ms(cold->world) >= cold->ledger.look_ms)
+    if (sim_world_now_ms(cold->world) >= cold->ledger.look_ms) {
         sim_cold_copies_look(cold);
+        sim_cold_points_look(cold);
+    }
     sim_cold_ledger_look(&cold->ledger);
 }
 
@@ -259,6 +281,7 @@ struct sim_cold *sim_cold_create(struct sim_operator *op)
         sim_bucket_create(world->sim, world->options.seed, env_wall_ms(world->operator_env));
     sim_bucket_observe(cold->bucket, on_object, cold);
     sim_program_init(&cold->tidectl, world, "bucketctl");
+    sim_program_init(&cold->restorer, world, "restorectl");
     rotate_credentials(cold);
     for (uint32_t i = 0; i < world->count; i++)
         sim_cold_on_start(cold, &world->nodes[i]);
@@ -276,6 +299,7 @@ void sim_cold_destroy(struct sim_cold *cold, struct sim_cold_figures *out)
     for (uint32_t i = 0; i < cold->damage_count; i++)
         mem_free(world->operator_env->mem, cold->damages[i].intact);
     sim_program_deinit(&cold->tidectl);
+    sim_program_deinit(&cold->restorer);
     sim_bucket_destroy(cold->bucket);
     world->cold = NULL;
     mem_free(world->operator_env->mem, cold);

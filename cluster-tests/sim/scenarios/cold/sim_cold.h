@@ -1,8 +1,9 @@
 /* With --bucket=1, segments are small and move to a simulated bucket during the usual faults.
  *
  * The bucket stops, refuses, slows down and answers wrongly. It corrupts some uploads, and deletes,
- * corrupts or archives stored objects. Its credentials rotate. An operator runs the shipped `bucket set` and `bucket
- * detach`, and may be killed in them. sim_cold_ledger.h has the invariants of each moment.
+ * corrupts or archives stored objects. Its credentials rotate. An operator runs the shipped `bucket
+ * set` and `bucket detach`, and may be killed in them. sim_cold_ledger.h, sim_cold_copies.c and
+ * sim_cold_points.c have the invariants of each moment.
  *
  * All functions accept NULL. Those that return a text return NULL, or what is wrong. */
 #pragma once

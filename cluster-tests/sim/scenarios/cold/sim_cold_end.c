@@ -189,14 +189,28 @@ void sim_cold_hide(struct sim_cold *cold)
 
 /* ---- deletions ------------------------------------------------------------------------------- */
 
-/* Counts the objects of the instance's shards. */
+/* A restore point needs the last blocks of a shard, which have its state. */
+static bool is_needed_tail(const struct sim_cold *cold, const struct cold_key *key)
+{
+    for (uint32_t i = 0; key->kind == COLD_TAIL && i < cold->op->segment_count; i++) {
+        const struct meta_segment *row = &cold->op->segments[i];
+
+        if (row->id.shard.value == key->name.shard && row->id.seq == key->name.seq)
+            return row->upload.id == 0;
+    }
+    return false;
+}
+
+/* Counts the other objects of the instance's shards. */
 static uint32_t object_count(const struct sim_cold *cold)
 {
     uint32_t count = 0;
     struct cold_key key;
 
     for (uint32_t i = 0; i < sim_bucket_count(cold->bucket); i++) {
-        if (!cold_layout_parse_key(cold->world->cluster, sim_bucket_at(cold->bucket, i)->key, &key))
+        if (!cold_layout_parse_key(
+                cold->world->cluster, sim_bucket_at(cold->bucket, i)->key, &key) ||
+            is_needed_tail(cold, &key))
             continue;
         for (uint32_t k = 0; k < cold->shard_count; k++)
             count += key.name.shard == cold->shards[k];

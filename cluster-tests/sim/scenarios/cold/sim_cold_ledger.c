@@ -58,6 +58,13 @@ static struct sim_cold_upload *find(struct sim_cold_ledger *ledger, uint64_t id)
     return NULL;
 }
 
+bool sim_cold_ledger_is_deleted(struct sim_cold_ledger *ledger, uint64_t id)
+{
+    const struct sim_cold_upload *upload = find(ledger, id);
+
+    return upload == NULL || upload->is_deleted;
+}
+
 /* ---- objects --------------------------------------------------------------------------------- */
 
 static struct sim_cold_upload *add(
@@ -221,6 +228,7 @@ void sim_cold_ledger_add(struct sim_cold_figures *sum, const struct sim_cold_fig
     sum->repaired += one->repaired;
     sum->put_back += one->put_back;
     sum->detaches += one->detaches;
+    sum->points += one->points;
 }
 
 void sim_cold_ledger_print(const struct sim_cold_figures *figures, FILE *out)
@@ -229,7 +237,8 @@ void sim_cold_ledger_print(const struct sim_cold_figures *figures, FILE *out)
         (void)fprintf(out,
             "Uploads: %" PRIu64 " begun, %" PRIu64 " contested, %" PRIu64 " committed, %" PRIu64
             " dropped locally, %" PRIu64 " deleted. Damaged objects: %" PRIu64 " replaced or"
-            " expired, %" PRIu64 " put back. Detaches: %" PRIu64 "\n",
+            " expired, %" PRIu64 " put back. Detaches: %" PRIu64 ". Restore points: %" PRIu64 "\n",
             figures->begun, figures->contested, figures->committed, figures->dropped,
-            figures->deleted, figures->repaired, figures->put_back, figures->detaches);
+            figures->deleted, figures->repaired, figures->put_back, figures->detaches,
+            figures->points);
 }

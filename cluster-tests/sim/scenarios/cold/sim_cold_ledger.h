@@ -17,7 +17,7 @@
 struct sim_cold_figures {
     uint64_t begun, committed, contested, dropped, deleted; /* uploads */
     uint64_t repaired, put_back;                            /* damaged objects */
-    uint64_t detaches;
+    uint64_t detaches, points;
 };
 
 struct sim_cold_upload {
@@ -51,6 +51,7 @@ void sim_cold_ledger_look(struct sim_cold_ledger *ledger);
 void sim_cold_ledger_judge(struct sim_cold_ledger *ledger);
 /* Returns NULL unless the operator's rows have a segment with this upload. */
 const struct meta_segment *sim_cold_ledger_row(const struct sim_cold_ledger *ledger, uint64_t id);
+bool sim_cold_ledger_is_deleted(struct sim_cold_ledger *ledger, uint64_t id);
 /* Returns NULL unless this is a storage node that serves. */
 struct segment_store *sim_cold_ledger_store(const struct sim_node *node);
 

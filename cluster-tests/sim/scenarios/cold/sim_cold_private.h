@@ -2,10 +2,17 @@
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_program.h"
-#include "cluster-tests/sim/scenarios/cold/sim_cold.h"
+#include "cluster-tests/sim/scenarios/cold/sim_cold_restore.h"
+#include "net/proto/point.h"
 
 #define SIM_COLD_DAMAGES_MAX 4u
 #define SIM_COLD_PROOF_MS    5000u
+#define SIM_COLD_SAMPLES_MAX 1024u
+#define SIM_COLD_CREDENTIALS "/credentials"
+
+struct sim_cold_sample {
+    uint64_t shard, committed, wall_ms;
+};
 
 struct sim_cold_damage {
     struct cold_key key;
@@ -35,6 +42,16 @@ struct sim_cold {
     int code;               /* of the last command */
     bool has_bucket;        /* as that command has shown */
 
+    struct sim_cold_sample samples[SIM_COLD_SAMPLES_MAX]; /* the latest ones */
+    uint32_t sample_count;
+
+    struct sim_program restorer;
+    uint64_t paused_ms; /* the wall time from which the clients have been idle */
+    uint64_t point_ms;  /* of the point that is restored; 0: the bucket has not been copied */
+    bool is_lost, is_written, is_restored;
+    uint32_t kill_count;
+    struct sim_cold_restored restored;
+
     uint64_t seal_index; /* The segments that were sealed up to here have to become cold. */
     uint64_t shards[SIM_SHARDS_MAX];
     uint32_t shard_count;
@@ -46,3 +63,8 @@ struct sim_cold {
 void sim_cold_command(struct sim_cold *cold, const char *keep_local);
 /* Checks that no disk gives up its blocks for objects that have been damaged for some time. */
 void sim_cold_copies_look(struct sim_cold *cold);
+void sim_cold_points_look(struct sim_cold *cold);
+/* Judges the deletion of `gone`, or the newest manifest if that is NULL. */
+void sim_cold_points_judge(struct sim_cold *cold, const struct cold_key *gone);
+/* Gives the bucket that the session has just set a passphrase, unless it has one. */
+void sim_cold_restore_set_key(struct sim_cold *cold, struct admin *admin);

@@ -123,6 +123,23 @@ static void use_bucket(uint64_t detach_index, struct health_bucket of_s2)
     nodes[S2].bucket.segment_limit = 100;
 }
 
+static void age_point(uint64_t index, uint64_t age_ms)
+{
+    static uint8_t bytes[BUCKET_SETTINGS_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    bucket_settings_encode(&out, &(struct bucket_settings){ .url = "http://s3/cold",
+                                     .region = "r",
+                                     .credentials_file = "/keys",
+                                     .profile = "p",
+                                     .generation = 1,
+                                     .within_ms = 60000 });
+    facts.cluster.bucket = writer_slice(&out);
+    facts.cluster.format = facts.newest_format = FORMAT_CUSTODY;
+    facts.cluster.point = (struct meta_point){ .index = index, .time_ms = 5, .due_ms = 5 };
+    facts.time_ms = 5 + age_ms;
+}
+
 #define UPLOAD(...) use_bucket(0, (struct health_bucket){ __VA_ARGS__ })
 #define DETACH(...) use_bucket(1, (struct health_bucket){ __VA_ARGS__ })
 #define LOSE(node)                                                                                 \
@@ -271,6 +288,8 @@ static struct health_loss loss;
         "bucket.disk_filling:s2 bucket.failing:s2", "$ tidectl token create --role storage")       \
     X(bucket_rule, UPLOAD(.expiry_seconds = 86400), "bucket.lifecycle_rule",                       \
         "$ tidectl storage scrub --all")                                                           \
+    X(old_point, age_point(1, 60001), "bucket.restore_point_old", "$ tidectl bucket status")       \
+    X(no_point, age_point(0, 60001), "bucket.restore_point_old", "$ tidectl bucket status")        \
     X(bucket_behind, UPLOAD(.waiting_bytes = 101), "bucket.behind:s2", "$ tidectl bucket status")  \
     X(many_segments, UPLOAD(.segment_count = 61), "storage.many_segments:s2",                      \
         "$ tidectl token create --role storage")                                                   \

@@ -169,3 +169,49 @@ Test(fsm_upload, a_detach_needs_a_new_report_of_every_replica)
     must(detached);
     cr_expect_eq(heard.rows[0].cluster.bucket.size_bytes, 0);
 }
+
+static struct meta_point note_point(uint64_t index, uint64_t time_ms)
+{
+    must((struct meta_command){ .type = META_POINT_NOTE,
+        .generation = GENERATION,
+        .row = { .table = META_TABLE_CLUSTER,
+            .cluster.point = { .index = index, .time_ms = time_ms } } });
+    set_bucket(GENERATION);
+    return heard.rows[0].cluster.point;
+}
+
+Test(fsm_upload, the_two_newest_points_are_recorded)
+{
+    fsm_fixture_raise(&fixture, FORMAT_CUSTODY);
+    cr_expect_eq(note_point(10, 1000).prior_ms, 0);
+    cr_expect_eq(note_point(20, 2000).prior_ms, 1000);
+    cr_expect_eq(note_point(20, 2000).prior_ms, 1000);
+    cr_expect_eq(note_point(15, 1500).time_ms, 2000);
+    cr_expect_eq(note_point(0, 0).index, 20);
+    set_bucket(GENERATION + 1);
+    cr_expect_eq(apply((struct meta_command){ .type = META_POINT_NOTE,
+                     .generation = GENERATION,
+                     .row = { .table = META_TABLE_CLUSTER, .cluster.point.index = 30 } }),
+        STATUS_CONFLICT);
+}
+
+static char judge_tails(void)
+{
+    const struct upload_name name = upload_name_of_tails(1, 1, 1, 0);
+
+    must((struct meta_command){ .type = META_UPLOADS_JUDGE,
+        .generation = GENERATION,
+        .payload = bytes_make(&name, sizeof(name)) });
+    return heard.text[0];
+}
+
+Test(fsm_upload, tails_stay_until_their_segment_is_uploaded_or_gone)
+{
+    fsm_fixture_raise(&fixture, FORMAT_CUSTODY);
+    must(of_owner(META_SHARD_TRIM, 4));
+    cr_expect_eq(judge_tails(), UPLOAD_KEPT);
+    must(of_replica(META_SEGMENT_UPLOADED, 0x20, 1));
+    cr_expect_eq(judge_tails(), UPLOAD_OBSOLETE);
+    must(of_owner(META_SHARD_TRIM, 5));
+    cr_expect_eq(judge_tails(), UPLOAD_EXPIRED);
+}

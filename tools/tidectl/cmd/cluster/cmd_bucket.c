@@ -39,6 +39,21 @@ static void print_rule(const struct json_value *nodes)
         printf("%s\n", rule);
 }
 
+static void print_point(const struct json_value *result)
+{
+    const struct json_value *point = json_get(result, "restorePoint");
+
+    if (point == NULL)
+        return;
+    if (json_is_nothing(point))
+        printf("The bucket has no restore point yet.\n");
+    else
+        printf("The newest restore point is %llu s old (%s). It has %s secrets.\n",
+            (unsigned long long)json_get_u64(point, "ageMs", 0) / 1000,
+            json_get_text(point, "taken", ""),
+            json_get_bool(point, "withSecrets", false) ? "the users'" : "no");
+}
+
 static void print_totals(const struct json_value *result)
 {
     const struct json_value *nodes = json_get(result, "nodes");
@@ -58,6 +73,14 @@ static void print_totals(const struct json_value *result)
         print_duration("grace", json_get_u64(result, "graceMs", 0));
         printf("%-12s %s\n", "encryption", json_get_text(result, "encryption", ""));
     }
+    if (json_get_u64(result, "uploadWithinMs", 0) != 0)
+        print_duration("within", json_get_u64(result, "uploadWithinMs", 0));
+    if (json_get_u64(result, "uploadRate", 0) != 0)
+        printf("%-12s %llu KiB/s\n", "rate",
+            (unsigned long long)json_get_u64(result, "uploadRate", 0) >> 10);
+    if (json_get_text(result, "proxy", NULL) != NULL)
+        printf("%-12s %s\n", "proxy", json_get_text(result, "proxy", ""));
+    print_point(result);
     if (json_get_u64(result, "uploadedBytes", 0) + json_get_u64(result, "waitingBytes", 0) == 0)
         printf("Only sealed segments are uploaded. A shard seals one when it is full or old.\n");
     if (json_get_bool(result, "estimated", false))

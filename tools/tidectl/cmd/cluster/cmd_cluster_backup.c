@@ -42,7 +42,7 @@ struct run {
     struct backup_dir dir;
     struct backup_copy copy;
     struct backup_cut cut;
-    struct backup_passphrase passphrase;
+    struct admin_passphrase passphrase;
     bool with_secrets;
     struct bill_buffer secrets; /* in clear */
     uint64_t dropped_bytes;
@@ -51,7 +51,7 @@ struct run {
 /* ---- the passphrase -------------------------------------------------------------------------- */
 
 /* getpass() turns the echo off, and on again. */
-static bool ask(const char *prompt, struct backup_passphrase *out)
+static bool ask(const char *prompt, struct admin_passphrase *out)
 {
     char *typed = getpass(prompt);
 
@@ -62,27 +62,15 @@ static bool ask(const char *prompt, struct backup_passphrase *out)
     return true;
 }
 
-static int read_line(const char *path, struct backup_passphrase *out)
-{
-    FILE *file = fopen(path, "re"); /* a pipe will do */
-
-    if (file == NULL)
-        return tool_fail(ADMIN_USAGE, "--passphrase-file", NULL, "%s cannot be read", path);
-    if (fgets(out->text, sizeof(out->text), file) == NULL)
-        out->text[0] = 0;
-    (void)fclose(file);
-    out->text[strcspn(out->text, "\r\n")] = 0;
-    return ADMIN_DONE;
-}
-
 /* Takes the first line of --passphrase-file, or what is typed at the terminal. */
-static int passphrase_get(const struct admin_args *args, bool is_new, struct backup_passphrase *out)
+static int passphrase_get(
+    struct admin *admin, const struct admin_args *args, bool is_new, struct admin_passphrase *out)
 {
     const char *path = admin_args_text(args, "passphrase-file", NULL);
-    struct backup_passphrase again = { "" };
+    struct admin_passphrase again = { "" };
 
     if (path != NULL) {
-        ADMIN_TRY(read_line(path, out));
+        ADMIN_TRY(admin_passphrase_read(admin, path, out));
     } else if (!isatty(STDIN_FILENO) || !ask("Passphrase of the backup: ", out)) {
         return tool_fail(ADMIN_USAGE, "passphrase",
             is_new ? "use --passphrase-file FILE"
@@ -94,21 +82,15 @@ static int passphrase_get(const struct admin_args *args, bool is_new, struct bac
         return tool_fail(ADMIN_USAGE, "passphrase", NULL, "the two passphrases do not match");
     }
     explicit_bzero(&again, sizeof(again));
-    size_t size_bytes = strlen(out->text);
-    if (is_new &&
-        (size_bytes < BACKUP_PASSPHRASE_BYTES_MIN || size_bytes > BACKUP_PASSPHRASE_BYTES_MAX))
-        return tool_fail(ADMIN_USAGE, "passphrase", NULL,
-            "the passphrase must have %d to %d characters", BACKUP_PASSPHRASE_BYTES_MIN,
-            BACKUP_PASSPHRASE_BYTES_MAX);
-    return ADMIN_DONE;
+    return is_new ? admin_passphrase_check(admin, out) : ADMIN_DONE;
 }
 
 int cmd_cluster_backup_unlock(
     const struct admin_args *args, const struct backup_dir *dir, struct backup_secrets *out)
 {
-    struct backup_passphrase passphrase;
+    struct admin_passphrase passphrase;
 
-    ADMIN_TRY(passphrase_get(args, false, &passphrase));
+    ADMIN_TRY(passphrase_get(dir->admin, args, false, &passphrase));
     return backup_secrets_unlock(dir->admin, &passphrase, &dir->catalog, out);
 }
 
@@ -301,7 +283,7 @@ int cmd_cluster_backup(struct admin *admin, const struct admin_args *args)
         return tool_fail(ADMIN_USAGE, "--passphrase-file", "add --with-secrets",
             "the passphrase encrypts only the secrets, and this backup would include none");
     if (!is_verify && run->with_secrets)
-        ADMIN_TRY(passphrase_get(args, true, &run->passphrase));
+        ADMIN_TRY(passphrase_get(admin, args, true, &run->passphrase));
     if (!is_verify)
         ADMIN_TRY(admin_meta_begin(admin, &run->meta));
     int code = backup_dir_open(&run->dir, admin, args->words[0], !is_verify);

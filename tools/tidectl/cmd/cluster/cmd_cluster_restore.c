@@ -3,7 +3,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/env_uv/env_uv_command.h"
+#include "base/env_uv/env_uv_http.h"
+#include "tools/admin/cluster/admin_bucket.h"
 #include "tools/admin/cluster/admin_cluster.h"
+#include "tools/backup/backup_bucket.h"
 #include "tools/backup/backup_stale.h"
 #include "tools/backup/backup_uploads.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
@@ -25,6 +29,7 @@ const struct admin_flag cmd_cluster_restore_flags[] = {
     ADMIN_FLAG(
         SIZE, "rate", "SIZE", "maximum bytes per second (default: no limit)", .not_with = "abort"),
     ADMIN_FLAG(BOOL, "abort", "", "cancel an unfinished restore; needs no DIR"),
+    ADMIN_BUCKET_FLAGS("this host"),
     { 0 },
 };
 
@@ -47,7 +52,8 @@ static const struct tool_column secret_columns[] = {
 
 struct run {
     struct admin_meta meta;
-    struct backup_dir dir;
+    struct backup_dir dir; /* of a bucket, it is a copy of `bucket.dir` */
+    struct backup_bucket bucket;
     struct backup_survey survey;
     struct backup_secrets secrets;
     struct backup_restore restore;
@@ -65,7 +71,10 @@ static int check_backup(const struct run *run, const struct admin_args *args)
             "the logs of %" PRIu64 " shards cannot be replayed", survey->broken_count);
     if (survey->damaged_block_count > 0 && !admin_args_has(args, "accept-loss"))
         return tool_fail(ADMIN_CHECK_FAILED, run->dir.path,
-            "get these files from another copy, or use --accept-loss to restore everything else",
+            run->dir.source != NULL
+                ? "put the objects back, or use --accept-loss to restore everything else"
+                : "get these files from another copy, or use --accept-loss to restore everything "
+                  "else",
             "%" PRIu64 " blocks are damaged", survey->damaged_block_count);
     if (survey->lacking_count > 0 && !admin_args_has(args, "accept-loss"))
         return tool_fail(ADMIN_CHECK_FAILED, run->dir.path,
@@ -189,8 +198,11 @@ static void report_print(struct run *run, uint32_t unserved_count)
         run->report = NULL;
         return;
     }
-    printf("%s: the backup of %s\n", admin->is_dry_run ? "would be restored" : "restored",
-        json_get_text(report, "taken", ""));
+    printf("%s: the %s of %s", admin->is_dry_run ? "would be restored" : "restored",
+        run->dir.source != NULL ? "restore point" : "backup", json_get_text(report, "taken", ""));
+    if (run->dir.source != NULL)
+        printf(", which is %" PRIu64 " s old", json_get_u64(report, "ageMs", 0) / 1000);
+    printf("\n");
     tool_print_table(admin, cmd_cluster_backup_columns, json_get(report, "instances"));
     for (size_t i = 0; i < ARRAY_COUNT(not_restored); i++)
         printf("not restored: %s\n", not_restored[i]);
@@ -229,14 +241,22 @@ static int write_all(struct run *run)
 
 static int restore_from(struct run *run, const struct admin_args *args)
 {
-    struct admin *admin = run->meta.admin;
+    struct admin *admin = run->dir.admin;
 
+    ADMIN_TRY(admin_meta_begin(admin, &run->meta));
     ADMIN_TRY(backup_restore_check(&run->meta, &run->dir.catalog));
     if (run->dir.catalog.secrets.size_bytes > 0 &&
         (!admin_args_has(args, "new-secrets") || admin_args_has(args, "passphrase-file")))
         ADMIN_TRY(cmd_cluster_backup_unlock(args, &run->dir, &run->secrets));
     ADMIN_TRY(backup_survey_take(&run->dir, &run->survey));
     run->report = backup_survey_json(&run->dir, &run->survey);
+    if (run->dir.source != NULL) {
+        uint64_t now_ms = env_wall_ms(admin->env);
+
+        json_put_u64(
+            run->report, "ageMs", now_ms - u64_min(now_ms, run->dir.catalog.head.begun_ms));
+        json_put_u64(run->report, "skippedPoints", run->bucket.skipped_count);
+    }
     run->restore = (struct backup_restore){ .meta = &run->meta,
         .dir = &run->dir,
         .survey = &run->survey,
@@ -253,6 +273,46 @@ static int restore_from(struct run *run, const struct admin_args *args)
     ADMIN_TRY(admin_meta_look(&run->meta, "restore")); /* the survey may have taken long */
     ADMIN_TRY(check_instances(run, args));
     return write_all(run);
+}
+
+static int restore_from_bucket(struct run *run, struct admin *admin, const struct admin_args *args)
+{
+    struct bucket_settings settings = admin_bucket_defaults();
+
+    ADMIN_TRY(admin_bucket_take_flags(admin, args, "restore", &settings));
+    env_uv_http_start(admin->env);
+    env_uv_command_start(admin->env, NULL);
+    int code =
+        backup_bucket_open(&run->bucket, admin, &settings, admin_args_has(args, "accept-loss"));
+    run->dir = run->bucket.dir;
+    if (code == ADMIN_DONE)
+        code = restore_from(run, args);
+    backup_bucket_close(&run->bucket);
+    env_uv_command_stop(admin->env);
+    env_uv_http_stop(admin->env);
+    return code;
+}
+
+static int restore_from_dir(struct run *run, struct admin *admin, const struct admin_args *args)
+{
+    int code = backup_dir_open(&run->dir, admin, args->words[0], false);
+
+    if (code == ADMIN_DONE)
+        code = restore_from(run, args);
+    backup_dir_close(&run->dir);
+    return code;
+}
+
+static int refuse_bucket_flags(const struct admin_args *args)
+{
+    const size_t end = ARRAY_COUNT(cmd_cluster_restore_flags) - 1;
+
+    for (size_t i = end - ADMIN_BUCKET_FLAG_COUNT; i < end; i++) {
+        if (admin_args_has(args, cmd_cluster_restore_flags[i].name))
+            return tool_fail(ADMIN_USAGE, "restore", NULL, "--%s needs the URL of a bucket",
+                cmd_cluster_restore_flags[i].name);
+    }
+    return ADMIN_DONE;
 }
 
 /* It takes nothing that the backup has not, so nobody is asked. */
@@ -296,18 +356,16 @@ int cmd_cluster_restore(struct admin *admin, const struct admin_args *args)
             ADMIN_USAGE, "--replicas", NULL, "the value must be from 1 to %d", REPLICAS_MAX);
     if (admin_args_number(args, "retention", 0) > RESTORE_NUMBER_MAX)
         return tool_fail(ADMIN_USAGE, "--retention", NULL, "the value is too large");
+    bool is_url = args->word_count > 0 && strstr(args->words[0], "://") != NULL;
+    if (!is_url)
+        ADMIN_TRY(refuse_bucket_flags(args));
     if (is_abort) {
         ADMIN_TRY(admin_meta_begin(admin, &run->meta));
         return give_up(&run->meta);
     }
-    int code = backup_dir_open(&run->dir, admin, args->words[0], false);
-    if (code == ADMIN_DONE)
-        code = admin_meta_begin(admin, &run->meta);
-    if (code == ADMIN_DONE)
-        code = restore_from(run, args);
+    int code = is_url ? restore_from_bucket(run, admin, args) : restore_from_dir(run, admin, args);
     json_release(run->report);
     backup_survey_deinit(&run->survey, admin->mem);
     backup_secrets_deinit(&run->secrets, admin->mem);
-    backup_dir_close(&run->dir);
     return code;
 }

@@ -1,5 +1,5 @@
 /* See catalog.h. */
-#include "tools/backup/core/catalog.h"
+#include "net/proto/catalog.h"
 
 #include "base/assert.h"
 #include "base/checksum.h"
@@ -26,10 +26,23 @@ static size_t rows_bytes(const struct catalog *catalog)
 
 uint8_t *catalog_encode(struct mem *mem, const struct catalog *catalog, size_t *out_bytes)
 {
+    size_t size_bytes = rows_bytes(catalog);
+    struct writer rows = writer_make(mem_alloc(mem, size_bytes + 1), size_bytes);
+
+    for (uint32_t i = 0; i < catalog->row_count; i++)
+        meta_row_encode(&rows, &catalog->rows[i]);
+    uint8_t *encoded = catalog_encode_with(mem, catalog, writer_slice(&rows), out_bytes);
+    mem_free(mem, rows.base);
+    return encoded;
+}
+
+uint8_t *catalog_encode_with(
+    struct mem *mem, const struct catalog *catalog, struct bytes rows, size_t *out_bytes)
+{
     size_t shards_bytes = catalog->shard_count * sizeof(catalog->shards[0]);
     size_t pieces_bytes = catalog->piece_count * sizeof(catalog->pieces[0]);
     size_t size_bytes = HEAD_BYTES + catalog->prices.size_bytes + catalog->secrets.size_bytes +
-                        rows_bytes(catalog) + shards_bytes + pieces_bytes;
+                        rows.size_bytes + shards_bytes + pieces_bytes;
     struct writer out = writer_make(mem_alloc(mem, size_bytes), size_bytes);
 
     writer_u32_le(&out, MAGIC);
@@ -39,8 +52,7 @@ uint8_t *catalog_encode(struct mem *mem, const struct catalog *catalog, size_t *
     writer_blob(&out, catalog->prices);
     writer_blob(&out, catalog->secrets);
     writer_u32_le(&out, catalog->row_count);
-    for (uint32_t i = 0; i < catalog->row_count; i++)
-        meta_row_encode(&out, &catalog->rows[i]);
+    writer_bytes(&out, rows);
     writer_u32_le(&out, catalog->shard_count);
     writer_copy(&out, catalog->shards, shards_bytes);
     writer_u32_le(&out, catalog->piece_count);

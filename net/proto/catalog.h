@@ -8,7 +8,8 @@
  *   crc32c u32 of all before it
  *
  * Rows have no secrets. `prices` is empty or a table as the ledger has it. `secrets` is empty or
- * sealed: backup_secrets.h. A decoded catalog fits together: who uses it checks nothing again. */
+ * sealed (tools/backup/backup_secrets.h). A decoded catalog fits together: who uses it checks
+ * nothing again. */
 #pragma once
 
 #include "base/mem.h"
@@ -60,6 +61,9 @@ static inline struct segment_id catalog_segment(const struct catalog_piece *piec
 
 /* From `mem`, the caller's to free. */
 uint8_t *catalog_encode(struct mem *mem, const struct catalog *catalog, size_t *out_bytes);
+/* The same, with `row_count` rows that are encoded already. */
+uint8_t *catalog_encode_with(
+    struct mem *mem, const struct catalog *catalog, struct bytes rows, size_t *out_bytes);
 /* CORRUPT; VERSION: a later version wrote it. After a failure *out holds nothing. */
 MUST_USE enum status catalog_decode(struct mem *mem, struct bytes in, struct catalog *out);
 void catalog_deinit(struct catalog *catalog, struct mem *mem);
