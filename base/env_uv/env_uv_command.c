@@ -15,6 +15,8 @@
 #include "base/env_uv/env_uv_private.h"
 
 #define POLL_MS 10u
+#define KILLED_POLLS                                                                               \
+    100u /* A program that has changed its user cannot be killed, and is left alone. */
 
 struct backend {
     struct env_command command;
@@ -28,6 +30,7 @@ struct run {
     struct env_command_request *request;
     pid_t pid; /* 0: it was not started */
     int output;
+    uint32_t killed_count; /* polls since the kill */
 };
 static_assert(sizeof(struct run) <= ENV_REQ_IMPL_BYTES, "a run lives in impl");
 
@@ -70,7 +73,8 @@ static void on_poll(struct env_timer *timer)
             run->pid = 0;
         if (req->result == run->request->output_bytes)
             run_fail(run, STATUS_TOO_LARGE);
-        if (ended == 0) {
+        run->killed_count += req->status != STATUS_OK;
+        if (ended == 0 && run->killed_count < KILLED_POLLS) {
             env_timer_after_ms(run->env, timer, POLL_MS, on_poll);
             return;
         }

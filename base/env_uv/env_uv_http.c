@@ -312,10 +312,20 @@ static void transfer_on_result(struct transfer *transfer, CURLcode code)
     /* Before version 7.62, the code 51 reported a certificate for another name. */
     bool is_untrusted =
         code == CURLE_SSL_CACERT || (int)code == 51 || code == CURLE_SSL_CACERT_BADFILE;
+    long tunnel_code = 0;
 
+    (void)transfer->backend->curl.easy_getinfo(
+        transfer->handle, CURLINFO_HTTP_CONNECTCODE, &tunnel_code);
     transfer->request->response.is_whole = code == CURLE_OK && transfer->is_framed;
     if (code == CURLE_OK || transfer->is_full)
         transfer_finish(transfer, STATUS_OK, NULL);
+    else if (tunnel_code >= 300)
+        transfer_finish(transfer, STATUS_UNAVAILABLE,
+            tunnel_code == 407  ? "the proxy wants a password, which is not supported"
+            : tunnel_code < 500 ? "the proxy refuses this address"
+                                : "the proxy cannot reach the server");
+    else if (transfer->request->proxy[0] != 0 && code == CURLE_COULDNT_CONNECT)
+        transfer_finish(transfer, STATUS_UNAVAILABLE, "the proxy accepts no connection");
     else /* libcurl's detailed message is not used, because it can quote the server. */
         transfer_finish(transfer, is_untrusted ? STATUS_UNAUTHENTICATED : STATUS_UNAVAILABLE,
             transfer->backend->curl.easy_strerror(code));

@@ -122,7 +122,7 @@ static MUST_USE enum status cut(struct point_log *log, struct meta_shard shard)
     log->shard.end = u64_max(log->shard.first,
         last.base + (last.state == META_SEGMENT_OPEN ? log->cut_length : last.length));
     log->position = log->shard.first;
-    log->replica = log->failure_count = 0;
+    log->replica = log->failure_count = log->unknown_count = 0;
     log->is_cut = true;
     return STATUS_OK;
 }
@@ -141,29 +141,31 @@ static void on_saved(struct rpc_call *call)
     } else if (call->status == STATUS_OVERLOAD) {
         wait_for(log, "its blocks are waiting for their upload");
     } else {
-        if (++log->failure_count == FAILURES_MAX || call->status == STATUS_UNAVAILABLE) {
+        bool is_lacking = call->status == STATUS_CORRUPT || call->status == STATUS_NOT_FOUND;
+
+        log->unknown_count += call->status == STATUS_NOT_FOUND;
+        if (++log->failure_count == FAILURES_MAX || is_lacking ||
+            call->status == STATUS_UNAVAILABLE) {
             log->failure_count = 0;
             log->replica++;
         }
-        wait_for(log, "no replica can copy its newest blocks to the bucket");
+        wait_for(log, is_lacking ? "the replicas cannot read some of its blocks"
+                                 : "no replica can copy its newest blocks to the bucket");
     }
 }
 
-/* Asks for tails with the blocks from the position up to `end`. Returns true if none is needed. */
+/* Asks for tails with the blocks up to `end`. Returns true if none is needed. A range that was
+ * given up may still have blocks, unless no replica is left that knows the segment. */
 static bool save(struct point_log *log, const struct meta_segment *segment, uint64_t end)
 {
     uint64_t first = log->shard.first - u64_min(log->shard.first, segment->base);
-    uint64_t index = log->position - segment->base;
+    bool is_given_up = first >= segment->lost_first && end <= segment->lost_end;
+    uint32_t down_count = 0;
 
-    if (segment->lost_end != 0 && index >= segment->lost_first) {
-        first = u64_max(first, segment->lost_end);
-        index = u64_max(index, first);
-    } else if (segment->lost_end != 0) {
-        end = u64_min(end, segment->lost_first);
-    }
-    if (index >= end)
+    if (log->position >= segment->base + end ||
+        (is_given_up && log->unknown_count >= segment->replica_count))
         return true;
-    for (uint8_t i = 0; i < segment->replica_count; i++, log->replica++) {
+    for (; down_count < segment->replica_count; down_count++, log->replica++) {
         struct uuid node =
             segment->replicas[(segment->id.seq + log->replica) % segment->replica_count];
 
@@ -173,8 +175,9 @@ static bool save(struct point_log *log, const struct meta_segment *segment, uint
             return false;
         }
     }
-    wait_for(log, "all replicas of a segment are down");
-    return false;
+    if (!is_given_up)
+        wait_for(log, "all replicas of a segment are down");
+    return is_given_up;
 }
 
 static void add_piece(struct point_log *log, const struct meta_segment *segment, uint64_t end)
@@ -197,7 +200,7 @@ static void add_piece(struct point_log *log, const struct meta_segment *segment,
         .lost_end = u64_min(segment->lost_end, end) };
     log->uploads[count] = segment->upload.id != 0 ? segment->upload : (struct upload){ .id = 0 };
     log->position = segment->base + end;
-    log->replica = log->failure_count = 0;
+    log->replica = log->failure_count = log->unknown_count = 0;
 }
 
 /* The first position that no piece has yet. */
@@ -236,11 +239,12 @@ static MUST_USE enum status advance(struct point_log *log)
     struct meta_row row;
     bool is_done;
 
-    /* The seal may end the segment on either side of the cut, and covers all that was confirmed. */
+    /* A seal below the cut has left out only blocks that were never confirmed. */
     if (store_get(store, store_scratch(store), META_TABLE_SEGMENT, shard, log->cut.seq, &row) ==
             STATUS_OK &&
         row.segment.state != META_SEGMENT_OPEN)
-        log->shard.end = u64_max(position, row.segment.base + row.segment.length);
+        log->shard.end =
+            u64_max(position, u64_min(log->shard.end, row.segment.base + row.segment.length));
     log->is_done = position >= log->shard.end;
     if (log->is_done)
         return STATUS_OK;
@@ -249,10 +253,15 @@ static MUST_USE enum status advance(struct point_log *log)
     if (segment->base > position || (!is_open && segment->base + segment->length <= position) ||
         (segment->upload.id != 0 && segment->base + segment->upload.first > position))
         return STATUS_NOT_FOUND;
-    uint64_t end = is_open ? log->shard.end - segment->base : segment->length;
+    uint64_t end = u64_min(log->shard.end - segment->base, is_open ? UINT64_MAX : segment->length);
     if (segment->upload.id != 0 || save(log, segment, end))
         add_piece(log, segment, end);
     return STATUS_OK;
+}
+
+bool point_log_is_ready(const struct point_log *log)
+{
+    return log->is_done || (log->is_cut && log->context->is_cutting);
 }
 
 void point_log_run(struct point_log *log)
@@ -260,7 +269,8 @@ void point_log_run(struct point_log *log)
     struct store *store = log->context->store;
     struct meta_row row;
 
-    while (!log->is_done && !log->is_calling && env_now_ms(log->context->env) >= log->next_ms) {
+    while (!point_log_is_ready(log) && !log->is_calling &&
+           env_now_ms(log->context->env) >= log->next_ms) {
         enum status status =
             store_get(store, store_scratch(store), META_TABLE_SHARD, log->shard.id, 0, &row);
 

@@ -16,6 +16,7 @@ struct point_context {
     struct store *store;
     struct rpc_peers *peers; /* the storage nodes */
     uint64_t generation;
+    bool is_cutting; /* No log is saved before all are cut, so that the cuts are close in time. */
 };
 
 struct point_log {
@@ -33,14 +34,17 @@ struct point_log {
     uint32_t replica;       /* that is asked next */
     uint32_t clean_count;   /* of the reports */
     uint32_t failure_count; /* of this replica */
+    uint32_t unknown_count; /* answers that a replica does not know the segment */
     uint64_t position;      /* The bucket has the blocks below it. */
     uint64_t saving_end;    /* the position that the call in flight would reach */
     uint64_t next_ms;
     struct rpc_call call;
 };
 
-/* Takes the next steps. Call it regularly until `is_done`. */
+/* Takes the next steps. Call it regularly. */
 void point_log_run(struct point_log *log);
+/* Returns true if the log is done, or waits for the cuts of the others. */
+bool point_log_is_ready(const struct point_log *log);
 /* Cancels its call, and frees its pieces. */
 void point_log_deinit(struct point_log *log);
 

@@ -22,7 +22,7 @@ struct points {
     uint64_t term;
     uint64_t begun_ms, ended_ms; /* of the last point that was stored, on this node's clock */
     uint64_t attempt_ms, next_ms, reported_ms;
-    bool is_wanted; /* A deletion waits. */
+    bool is_wanted; /* by a storage node */
     bool is_calling, is_closing_peers;
     uint32_t command_count;
     uint32_t put_count; /* It chooses the storage node. */
@@ -201,21 +201,26 @@ static void run_logs(struct points *points, uint64_t period_ms)
     uint64_t late_ms = points->attempt_ms + u64_min(period_ms, REPORT_MS);
     uint32_t running_count = 0, run_count = 0;
 
-    while (points->done_count < points->log_count && points->logs[points->done_count].is_done)
+    while (points->done_count < points->log_count &&
+           point_log_is_ready(&points->logs[points->done_count]))
         points->done_count++;
     for (uint32_t i = points->done_count;
         i < points->log_count && running_count < RUNNING_MAX && run_count < STARTS_A_TICK; i++) {
         struct point_log *log = &points->logs[i];
 
-        if (log->is_done)
+        if (point_log_is_ready(log))
             continue;
         point_log_run(log);
-        run_count += log->is_done;
-        running_count += !log->is_done;
-        if (!log->is_done && log->obstacle != NULL && env_now_ms(points->context.env) > late_ms)
+        bool is_ready = point_log_is_ready(log);
+        run_count += is_ready;
+        running_count += !is_ready;
+        if (!is_ready && log->obstacle != NULL && env_now_ms(points->context.env) > late_ms)
             report(points, log->shard.id, log->obstacle);
     }
-    if (points->done_count == points->log_count && points->command_count == 0) {
+    if (points->done_count == points->log_count && points->context.is_cutting) {
+        points->context.is_cutting = false;
+        points->done_count = 0;
+    } else if (points->done_count == points->log_count && points->command_count == 0) {
         points->phase = PROVING;
         note(points, (struct meta_point){ .index = 0 }, on_proven);
     }
@@ -254,6 +259,7 @@ static void begin(struct points *points)
             .on_state = on_peer_state,
             .context = points });
     points->phase = SAVING;
+    points->context.is_cutting = true;
     points->is_wanted = false;
     points->attempt_ms = env_now_ms(env);
     points->point =
@@ -265,18 +271,22 @@ static void begin(struct points *points)
 
 /* ---- the schedule ---------------------------------------------------------------------------- */
 
-/* Returns false unless this voter leads with a verified state, and the cluster stores points. */
+/* Returns false unless this voter leads with a verified state, and the cluster stores points. A
+ * restore adds shards with old messages, which a point that has begun would take for empty. */
 static bool read_settings(
     const struct points *points, struct meta_row *row, struct bucket_settings *out)
 {
     const struct meta_command like = { .type = META_UPLOADS_JUDGE };
     struct store *store = points->context.store;
+    struct bytes restore;
 
     return reconcile_term(points->options.reconcile) != 0 &&
            store_format(store) >= FORMAT_CUSTODY &&
            store_get(store, store_scratch(store), META_TABLE_CLUSTER, 1, 0, row) == STATUS_OK &&
            meta_cluster_uploads(&row->cluster) &&
            bucket_settings_decode(row->cluster.bucket, out) == STATUS_OK &&
+           store_item_get(store, store_scratch(store), STORE_KIND_RESTORE, 0, &restore) ==
+               STATUS_NOT_FOUND &&
            witnesses_refusal(points->options.witnesses, &like) == NULL &&
            cluster_clock_is_known(&points->options.propose->clock);
 }

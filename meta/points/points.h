@@ -25,7 +25,7 @@ struct points_options { /* All is borrowed. */
 struct points;
 
 struct points *points_create(const struct points_options *options);
-/* Makes the next point soon, because a deletion waits for it. */
+/* Makes the next point soon. */
 void points_hurry(struct points *points);
 void points_stop(struct points *points);
 /* After the stop: if it returns true, lifecycle_on_idle() follows. */

@@ -54,7 +54,7 @@ static MUST_USE enum status uploads_decode(
         const struct upload *upload = &out->uploads[i];
         uint64_t end = out->catalog.pieces[i].end;
 
-        if (upload->id != 0 ? !upload_is_valid(upload) || upload->length != end : end > UINT32_MAX)
+        if (upload->id != 0 ? !upload_is_valid(upload) || upload->length < end : end > UINT32_MAX)
             return STATUS_CORRUPT;
     }
     return STATUS_OK;

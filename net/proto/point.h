@@ -10,11 +10,12 @@
  *   POINT_PUT     point_put, then a manifest. OK: it was stored and read back
  *
  * A storage node sends POINT_WANTED to the leader, without a payload, when a deletion waits for
- * newer points.
+ * newer points, or a scrub wants the tails to be read.
  *
  * A manifest is a magic u32 "TMQP", a version u32, the sizes u64 of the catalog and of the content,
  * a zstd frame with the content, and the crc32c u32 of all before it. The content is the catalog,
- * and one struct upload for each of its pieces. An upload's id is 0 if the piece is in tails. */
+ * and one struct upload for each of its pieces. An upload's id is 0 if the piece is in tails. The
+ * last piece of a log may end before its upload does. */
 #pragma once
 
 #include "net/proto/bucket.h"

@@ -27,10 +27,17 @@ static inline bool upload_is_valid(const struct upload *upload)
 }
 
 /* The values of a segment's `damaged_object`. 0 means that the object is not known. */
-#define UPLOAD_OBJECT_INDEX      1u
-#define UPLOAD_OBJECT_DATA       2u /* plus the object's number */
+#define UPLOAD_OBJECT_INDEX 1u
+#define UPLOAD_OBJECT_DATA  2u /* plus the object's number */
+/* One of these is added, unless the object is corrupt. */
+#define UPLOAD_OBJECT_MISSING    (1u << 29)
+#define UPLOAD_OBJECT_UNREADABLE (2u << 29)
+#define UPLOAD_OBJECT_ARCHIVED   (3u << 29) /* It or another object of the upload is. */
+#define UPLOAD_OBJECT_CAUSE      (3u << 29) /* the mask */
 #define UPLOAD_OBJECT_TEXT_BYTES 48u
 
+/* Returns an adjective, such as "missing". */
+const char *upload_object_cause(uint32_t object);
 /* Writes a pattern that matches the object's key (storage/cold/core/cold_layout.h). */
 void upload_object_text(
     const struct upload *upload, uint32_t object, char out[UPLOAD_OBJECT_TEXT_BYTES]);

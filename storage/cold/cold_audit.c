@@ -130,8 +130,10 @@ static void on_verified(struct cold_verify *verify)
 
     ASSERT(segment != NULL);
     struct segment_cold *state = &segment->cold;
-    bool is_news =
-        verify->damaged_first != state->damaged_first || verify->damaged_end != state->damaged_end;
+    bool is_news = verify->damaged_first != state->damaged_first ||
+                   verify->damaged_end != state->damaged_end ||
+                   (verify->damaged_end != 0 && cold->store->format >= FORMAT_CUSTODY &&
+                       verify->damaged_object != state->damaged_object);
     bool is_read = verify->depth == COLD_DEPTH_ALL && verify->damaged_end == 0;
     uint64_t read_ms = cold_storable_ms(cold, is_read ? verify->began_ms : 0);
     note_result(cold, segment, verify);
@@ -310,8 +312,10 @@ static void request_audit(const struct cold *cold, struct segment_cold_plan *pla
 
 void cold_audit_all(struct cold *cold)
 {
+    cold_point_hurry(cold);
     COLD_FOR_SEGMENTS(cold, segment)
     {
+        segment->cold.plan.tail_generation = 0; /* The next restore point reads its tails. */
         if (has_upload(segment))
             request_audit(cold, &segment->cold.plan);
     }
@@ -329,6 +333,8 @@ static bool has_damaged_blocks(const struct segment *segment)
 static void visit(
     const struct cold *cold, struct segment *segment, bool starts, struct upload_audit *out)
 {
+    if (segment != NULL && starts)
+        segment->cold.plan.tail_generation = 0;
     if (!has_upload(segment))
         return;
     struct segment_cold_plan *plan = &segment->cold.plan;

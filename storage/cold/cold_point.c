@@ -83,7 +83,7 @@ void *cold_errand_begin(
 
 static void on_discarded(struct cold_task *task)
 {
-    cold_errand_end(errand_of(task), STATUS_CORRUPT);
+    cold_errand_end(errand_of(task), STATUS_UNAVAILABLE);
 }
 
 static void on_read_back(struct cold_task *task)
@@ -127,6 +127,23 @@ void cold_point_free(struct cold *cold)
 {
     while (cold->errands != NULL)
         errand_free(cold, cold->errands);
+}
+
+/* ---- asking for a point ---------------------------------------------------------------------- */
+
+static void on_hurried(struct meta_client_call *call)
+{
+    ((struct cold *)call->context)->is_hurrying = false;
+}
+
+void cold_point_hurry(struct cold *cold)
+{
+    if (cold->is_hurrying || cold->is_closing || cold->meta == NULL ||
+        cold->settings.generation == 0 || cold->store->format < FORMAT_CUSTODY)
+        return;
+    cold->is_hurrying = true;
+    cold->hurry = (struct meta_client_call){ .method = POINT_WANTED };
+    cold_call(cold, &cold->hurry, on_hurried);
 }
 
 /* ---- lengths --------------------------------------------------------------------------------- */
@@ -225,6 +242,7 @@ void cold_point_on_put(struct rpc_request *request, void *context)
     job->errand.object = (uint8_t *)mem_realloc(cold->env->mem, NULL, reader_left(&in));
     memcpy(job->errand.object, in.rest.base, reader_left(&in));
     job->keep_index = head.keep_index;
+    job->errand.task.call.is_urgent = true;
     cold_layout_point_key(cold->cluster, head.index, job->errand.task.call.key);
     cold_errand_store(&job->errand, on_manifest_stored);
 }

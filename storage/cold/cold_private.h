@@ -124,6 +124,8 @@ void cold_errand_end(struct cold_errand *errand, enum status status);
 void cold_point_on_length(struct rpc_request *request, void *context);
 void cold_point_on_put(struct rpc_request *request, void *context);
 void cold_tail_on_save(struct rpc_request *request, void *context);
+/* Asks the leader to make the next restore point soon. */
+void cold_point_hurry(struct cold *cold);
 void cold_point_close(struct cold *cold);
 void cold_point_free(struct cold *cold);
 
@@ -154,6 +156,8 @@ struct cold {
     struct cold_sweep *sweep;
     struct cold_probe *probe;
     struct cold_errand *errands;
+    struct meta_client_call hurry;
+    bool is_hurrying;
     struct cold_cache *cache;
     struct cold_read *reads;
     struct env_timer timer;

@@ -29,8 +29,7 @@ struct cold_sweep {
     struct upload_name names[UPLOAD_JUDGED_MAX];
     uint32_t name_count;
     struct cold_key condemned; /* the last condemnation; its upload may span several batches */
-    struct meta_client_call judge, hurry;
-    bool is_hurrying;
+    struct meta_client_call judge;
 };
 
 static void list(struct cold *cold);
@@ -98,11 +97,6 @@ static void on_marker(struct cold_task *task)
         lane_step(&sweep->lanes[i]);
 }
 
-static void on_hurried(struct meta_client_call *call)
-{
-    CONTAINER_OF(call, struct cold_sweep, hurry)->is_hurrying = false;
-}
-
 /* Returns true if no restore point needs the upload. Otherwise it asks for newer points. */
 static bool is_unneeded(struct cold *cold, uint64_t time_ms, uint8_t verdict)
 {
@@ -114,11 +108,7 @@ static bool is_unneeded(struct cold *cold, uint64_t time_ms, uint8_t verdict)
         (verdict == UPLOAD_EXPIRED &&
             time_ms - condemned_ms - cold->settings.grace_ms > EXPIRED_MS))
         return true;
-    if (!sweep->is_hurrying) {
-        sweep->is_hurrying = true;
-        sweep->hurry = (struct meta_client_call){ .method = POINT_WANTED };
-        cold_call(cold, &sweep->hurry, on_hurried);
-    }
+    cold_point_hurry(cold);
     return false;
 }
 

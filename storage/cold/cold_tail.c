@@ -12,6 +12,7 @@
 
 #define TAILS_MAX   65536u
 #define TRUST_MS    86400000u /* After this time, the tails are read again. */
+#define LIST_CHECKS 240u      /* The tails of a quiet segment are listed once in so many checks. */
 #define SMALL_PARTS 8u        /* A tail is small below this part of an object. */
 
 struct tail {
@@ -115,6 +116,44 @@ static void on_stored(struct cold_errand *errand)
 
 static void read_blocks(struct tail_job *job);
 
+static void store_tail(struct tail_job *job)
+{
+    struct cold_errand *errand = &job->errand;
+
+    if (!errand->task.is_wanted(&errand->task)) {
+        cold_errand_end(errand, STATUS_AGAIN);
+        return;
+    }
+    prepare(job, S3_PUT, job->current);
+    errand->task.call.is_urgent =
+        errand->object_bytes < errand->task.cold->config->bucket_object_bytes / SMALL_PARTS;
+    cold_errand_store(errand, on_stored);
+}
+
+/* A tail ends before a block that an operator has given up, and the next one begins after it. */
+static void on_unreadable(struct tail_job *job, enum status status)
+{
+    const struct segment *segment = cold_segment(job->errand.task.cold, &job->name);
+    uint32_t index = job->current.end;
+
+    if (segment == NULL || !segment_is_given_up(segment, index) ||
+        (status != STATUS_CORRUPT && status != STATUS_AGAIN)) {
+        cold_errand_end(&job->errand, status);
+    } else if (index > job->position) {
+        store_tail(job);
+    } else if (index < job->position) { /* An earlier tail has it, and is not repeated then. */
+        job->current =
+            (struct tail){ .first = (uint32_t)job->position, .end = (uint32_t)job->position };
+        job->errand.object_bytes = 0;
+        read_blocks(job);
+    } else {
+        job->current.end =
+            index < segment->durable ? index + 1 : (uint32_t)u64_min(segment->lost_end, job->end);
+        note_verified(job);
+        step(job);
+    }
+}
+
 static void on_blocks(struct segment_store_list *read)
 {
     struct tail_job *job = CONTAINER_OF(read, struct tail_job, read);
@@ -127,7 +166,7 @@ static void on_blocks(struct segment_store_list *read)
     uint32_t count =
         read->status == STATUS_OK ? count_blocks(errand->segment, job->current.end, blocks) : 0;
     if (count == 0) {
-        cold_errand_end(errand, read->status == STATUS_OK ? STATUS_CORRUPT : read->status);
+        on_unreadable(job, read->status == STATUS_OK ? STATUS_CORRUPT : read->status);
         return;
     }
     errand->object = (uint8_t *)mem_realloc(
@@ -137,14 +176,10 @@ static void on_blocks(struct segment_store_list *read)
     job->current.end += count;
     job->current.size_bytes = (uint32_t)errand->object_bytes;
     if (job->current.end < job->end && (errand->object_bytes < cold->config->bucket_object_bytes ||
-                                           job->current.end <= job->position)) {
+                                           job->current.end <= job->position))
         read_blocks(job);
-    } else if (errand->task.is_wanted(&errand->task)) {
-        prepare(job, S3_PUT, job->current);
-        cold_errand_store(errand, on_stored);
-    } else {
-        cold_errand_end(errand, STATUS_AGAIN);
-    }
+    else
+        store_tail(job);
 }
 
 static void read_blocks(struct tail_job *job)
@@ -199,6 +234,18 @@ static struct tail *tail_at_position(const struct tail_job *job)
     return best;
 }
 
+/* Returns where the next tail after the position begins. */
+static uint64_t next_first(const struct tail_job *job)
+{
+    uint64_t first = UINT64_MAX;
+
+    for (uint32_t i = 0; i < job->count; i++) {
+        if (tails_of(job)[i].end != 0 && tails_of(job)[i].first > job->position)
+            first = u64_min(first, tails_of(job)[i].first);
+    }
+    return first;
+}
+
 static void on_tail(struct cold_task *task)
 {
     struct tail_job *job = job_of(task);
@@ -214,16 +261,25 @@ static void on_tail(struct cold_task *task)
 
 static void step(struct tail_job *job)
 {
-    const struct segment *segment = cold_segment(job->errand.task.cold, &job->name);
+    struct segment *segment = cold_segment(job->errand.task.cold, &job->name);
     struct tail *tail;
 
     if (segment == NULL || job->errand.is_cancelled) {
         cold_errand_end(&job->errand, STATUS_NOT_FOUND);
         return;
     }
-    while ((tail = tail_at_position(job)) != NULL && tail->end <= segment->cold.plan.tail_end)
-        job->position = tail->end;
+    for (uint64_t trusted_end = segment->cold.plan.tail_end;;) {
+        tail = tail_at_position(job);
+        if (tail != NULL && tail->end <= trusted_end)
+            job->position = tail->end;
+        else if (tail == NULL && job->position < trusted_end &&
+                 segment_is_given_up(segment, job->position))
+            job->position = u64_min(u64_min(trusted_end, segment->lost_end), next_first(job));
+        else
+            break;
+    }
     if (job->position >= job->end) {
+        segment->cold.plan.tail_listed_ms = env_now_ms(job->errand.task.cold->env);
         cold_errand_end(&job->errand, STATUS_OK);
     } else if (tail == NULL) {
         write_tail(job);
@@ -278,7 +334,8 @@ static enum status judge(struct cold *cold, struct segment *segment, struct poin
         plan->tail_ms = now_ms;
         plan->tail_end = 0;
     }
-    if (plan->tail_end >= asked.end && segment->cold.upload.id == 0)
+    if (plan->tail_end >= asked.end && segment->cold.upload.id == 0 &&
+        now_ms < plan->tail_listed_ms + LIST_CHECKS * cold->config->bucket_check_ms)
         return STATUS_OK;
     return segment->cold.upload.id != 0 || cold_upload_is_due(segment) ? STATUS_OVERLOAD
                                                                        : STATUS_END;

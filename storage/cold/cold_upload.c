@@ -303,10 +303,14 @@ static bool is_our_turn(const struct cold *cold, struct segment *segment, bool i
     if (!cold_upload_is_due(segment))
         return false;
     uint32_t rank = cold_rank(cold, segment);
-    if (plan->waiting_ms == 0 || (is_behind && !cold->store->cold.is_short))
+    if (plan->waiting_ms == 0 ||
+        (is_behind && (!cold->store->cold.is_short || cold->settings.upload_rate != 0)))
         plan->waiting_ms = now_ms;
+    /* A replica's uploads share its rate. */
+    uint64_t rate = cold->settings.upload_rate;
+    uint64_t paced_ms = rate == 0 ? 0 : segment_local_bytes(segment) * UPLOADS_MAX * 1000 / rate;
     return rank < REPLICAS_MAX && !plan->is_busy && now_ms >= plan->next_ms &&
-           now_ms >= plan->waiting_ms + cold_turn_ms(cold, segment);
+           now_ms >= plan->waiting_ms + cold_turn_ms(cold, segment) + rank * paced_ms;
 }
 
 void cold_upload_tick(struct cold *cold)

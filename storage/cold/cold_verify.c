@@ -69,6 +69,18 @@ static bool on_failure(struct cold_task *task)
     return true;
 }
 
+/* Says why the object that was read last is damaged. */
+static uint32_t cause_of(const struct cold_verify *verify)
+{
+    enum status status = verify->task.call.status;
+
+    if (verify->is_archived)
+        return UPLOAD_OBJECT_ARCHIVED;
+    return status == STATUS_OK          ? 0
+           : status == STATUS_NOT_FOUND ? UPLOAD_OBJECT_MISSING
+                                        : UPLOAD_OBJECT_UNREADABLE;
+}
+
 static void on_object(struct cold_task *task)
 {
     struct cold_verify *verify = CONTAINER_OF(task, struct cold_verify, task);
@@ -87,7 +99,7 @@ static void on_object(struct cold_task *task)
         }
         if (verify->damaged_end == 0) {
             verify->damaged_first = chunk->first;
-            verify->damaged_object = UPLOAD_OBJECT_DATA + chunk->object;
+            verify->damaged_object = (UPLOAD_OBJECT_DATA + chunk->object) | cause_of(verify);
         }
         verify->damaged_end = i + 1 < chunk_count(verify) ? chunk[1].first : verify->upload.length;
     }
@@ -121,7 +133,7 @@ static void on_index(struct cold_task *task)
         verify->depth = COLD_DEPTH_ALL;
         verify->damaged_first = verify->upload.first;
         verify->damaged_end = verify->upload.length;
-        verify->damaged_object = UPLOAD_OBJECT_INDEX;
+        verify->damaged_object = UPLOAD_OBJECT_INDEX | cause_of(verify);
         verify->done(verify);
         return;
     }

@@ -38,6 +38,7 @@ struct segment_cold_plan {
     uint64_t alone_ms;   /* when repair last found no replica that has blocks of it */
     /* This node has verified the tails up to `tail_end`, from `tail_ms` on, in that generation. */
     uint64_t tail_end, tail_ms, tail_generation;
+    uint64_t tail_listed_ms; /* when it last found them all in a listing */
     /* These two are cluster times. */
     uint64_t read_ms;      /* when this node last began a full read that found no damage */
     uint64_t requested_ms; /* when an operator last asked for an audit */
@@ -53,7 +54,7 @@ struct segment_cold_plan {
 struct segment_cold {
     struct upload upload;
     uint64_t trim; /* the index below which the log is trimmed */
-    uint32_t damaged_first, damaged_end;
+    uint32_t damaged_first, damaged_end, damaged_object;
     uint64_t read_ms;      /* as in the row */
     uint64_t restored_for; /* the detach for which the row has this replica's report */
     bool is_released;

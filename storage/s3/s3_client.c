@@ -296,7 +296,7 @@ static uint64_t pace_ms(struct s3_client *client, const struct s3_call *call)
     if (rate == 0 || call->method != S3_PUT || call->body.size_bytes <= UNPACED_BYTES_MAX)
         return 0;
     client->paced_ns = start_ns + call->body.size_bytes * UINT64_C(1000000000) / rate;
-    return (start_ns - now_ns) / 1000000u;
+    return call->is_urgent ? 0 : (start_ns - now_ns) / 1000000u;
 }
 
 void s3_client_submit(struct s3_client *client, struct s3_call *call)

@@ -85,8 +85,6 @@ static const char *source_check(const struct s3_source *source)
         return source->process[0] != 0 ? NULL
                                        : "the profile has no aws_access_key_id, credential_process "
                                          "or web_identity_token_file";
-    if (source->role[0] == 0)
-        return "the profile has web_identity_token_file, but no role_arn";
     if ((strncmp(endpoint, "https://", strlen("https://")) != 0 &&
             strncmp(endpoint, "http://", strlen("http://")) != 0) ||
         !text_is_printable_ascii(bytes_from_text(endpoint)) || strpbrk(endpoint, " @") != NULL)

@@ -64,7 +64,10 @@ bool s3_issuer_split(char *line, char *words[S3_ISSUER_WORDS_MAX + 1])
         if (count == S3_ISSUER_WORDS_MAX)
             return false;
         for (words[count++] = out; *at != 0 && (quote != 0 || strchr(" \t", *at) == NULL); at++) {
-            if (quote == 0 && (*at == '"' || *at == '\''))
+            if (at[0] == '\\' && at[1] != 0 && quote != '\'' &&
+                (quote == 0 || strchr("\"\\", at[1]) != NULL))
+                *out++ = *++at;
+            else if (quote == 0 && (*at == '"' || *at == '\''))
                 quote = *at;
             else if (*at == quote)
                 quote = 0;
@@ -199,8 +202,9 @@ static void on_token_closed(struct env_req *req)
         return;
     }
     token[strcspn(token, " \r\n")] = 0;
-    writer_bytes(
-        &form, BYTES_LITERAL("Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn="));
+    writer_bytes(&form, BYTES_LITERAL("Action=AssumeRoleWithWebIdentity&Version=2011-06-15"));
+    if (source->role[0] != 0) /* MinIO can take the policy from the token. */
+        writer_bytes(&form, BYTES_LITERAL("&RoleArn="));
     s3_request_encode(&form, source->role, false);
     writer_bytes(&form, BYTES_LITERAL("&RoleSessionName="));
     s3_request_encode(&form, source->session[0] != 0 ? source->session : "tidemq", false);

@@ -39,5 +39,6 @@ void s3_issuer_cancel(struct s3_issuer *issuer);
 
 /* Parses a time such as 2027-01-05T10:00:00.5+01:00. Returns 0 if it is invalid. */
 uint64_t s3_issuer_parse_time(const char *text);
-/* Splits `line` in place at blanks outside quotes. Returns false unless that gives a command. */
+/* Splits `line` in place as a shell would, but expands nothing. Returns false unless that gives a
+ * command. */
 bool s3_issuer_split(char *line, char *words[S3_ISSUER_WORDS_MAX + 1]);

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "storage/segments/segment_store_private.h"
 
+#define AWAY_MS  86400000u
 #define FRESH_MS 10000u /* for which a listing, or the answers of the other replicas, count */
 #define AHEAD_MS 60000u /* A read with a later time is from before the time was set back. */
 
@@ -25,6 +26,7 @@ void segment_store_cold_on_row(struct segment_store *store, const struct meta_se
     cold->upload = row->upload;
     cold->damaged_first = row->damaged_first;
     cold->damaged_end = row->damaged_end;
+    cold->damaged_object = row->damaged_object;
     cold->read_ms = row->read_ms;
     if (row->damaged_end != 0)
         cold->plan.read_ms = 0;
@@ -97,9 +99,13 @@ enum cold_verdict segment_store_cold_judge(
     /* An operator has given up what is damaged. A check could never find it intact. */
     if (is_empty && cold->damaged_end != 0)
         return COLD_MAY_GO;
-    /* A replica that is away is taken to have followed one that has dropped its blocks. */
-    bool is_read = proves(policy, cold->read_ms) || proves(policy, plan->read_ms) ||
-                   (is_empty && plan->peers == COLD_PEERS_SOME_AWAY);
+    /* A replica that is away may have missed the drop, and hold the last copy. It is unlikely to
+     * have been away for a day, and its replacement would otherwise read all cold data. */
+    uint64_t drop_ms =
+        u64_max(cold->read_ms, cold->upload.last_time_ms + u64_min(age_ms, policy->keep_local_ms));
+    bool is_read =
+        proves(policy, cold->read_ms) || proves(policy, plan->read_ms) ||
+        (is_empty && plan->peers == COLD_PEERS_SOME_AWAY && policy->time_ms > drop_ms + AWAY_MS);
     if (!is_read && !BUG(store->env, dropped_without_proof))
         return COLD_NEEDS_READ;
     return plan->is_suspect || plan->is_busy || !is_fresh(store, plan->checked_ms)

@@ -4,6 +4,7 @@
 #include "base/text.h"
 
 #define POINTS_MAX 8u /* the newest ones that are tried */
+#define NAMED_MAX  20u
 
 struct listing {
     struct uuid cluster;
@@ -90,6 +91,15 @@ static void unload(struct backup_bucket *bucket)
     point_manifest_deinit(&bucket->manifest, mem);
 }
 
+static bool is_lacking(const struct backup_bucket *bucket, uint32_t at)
+{
+    const struct bucket_piece *piece = &bucket->pieces[at];
+
+    /* An upload keeps the gaps whose loss an operator has accepted. */
+    return !piece->is_whole && !bucket->source.is_expired[at] &&
+           (piece->upload.id == 0 || piece->piece->lost_end <= piece->piece->lost_first);
+}
+
 static int open_shard(struct backup_bucket *bucket, const struct catalog_shard *shard,
     uint64_t retention_ms, uint32_t *at)
 {
@@ -110,8 +120,7 @@ static int open_shard(struct backup_bucket *bucket, const struct catalog_shard *
             piece->upload.id != 0 ? piece->upload.last_time_ms : catalog->head.begun_ms;
         bool is_old = now_ms - u64_min(now_ms, newest_ms) > retention_ms;
         bucket->source.is_expired[*at] = !piece->is_whole && is_old;
-        bucket->lacking_count +=
-            !piece->is_whole && !is_old && piece->piece->lost_end <= piece->piece->lost_first;
+        bucket->lacking_count += is_lacking(bucket, *at);
     }
     return ADMIN_DONE;
 }
@@ -156,6 +165,20 @@ static int load(struct backup_bucket *bucket, const struct listing *listing, uin
     if (*status == STATUS_OK && !uuid_equal(bucket->manifest.catalog.cluster, listing->cluster))
         *status = STATUS_CORRUPT;
     return *status == STATUS_OK ? open_pieces(bucket) : ADMIN_DONE;
+}
+
+static void name_lacking(const struct backup_bucket *bucket)
+{
+    char folder[COLD_KEY_BYTES];
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < bucket->manifest.catalog.piece_count && count < NAMED_MAX; i++) {
+        if (!is_lacking(bucket, i))
+            continue;
+        bucket_piece_folder(&bucket->pieces[i], folder);
+        admin_note(bucket->dir.admin, "objects are missing or damaged under %s", folder);
+        count++;
+    }
 }
 
 /* ---- choosing the point ---------------------------------------------------------------------- */
@@ -204,6 +227,7 @@ int backup_bucket_open(struct backup_bucket *bucket, struct admin *admin,
     bucket_reader_open(&bucket->reader, admin, settings);
     ADMIN_TRY(list_points(&bucket->reader, &listing));
     ADMIN_TRY(choose(bucket, &listing, accepts_loss));
+    name_lacking(bucket);
     bucket->dir.source = &bucket->source;
     bucket->dir.catalog = bucket->manifest.catalog;
     bucket->dir.encoded = (char *)bucket->manifest.content;

@@ -42,6 +42,10 @@ enum status backup_secrets_open(struct mem *mem, const struct admin_passphrase *
     struct writer plain = writer_make(out->plain, out->plain_bytes);
     enum status status = seal_backup_unwrap(
         bytes_from_text(passphrase->text), catalog->cluster, catalog->secrets, &plain);
+    if (status == STATUS_DENIED && passphrase->raw[0] != 0 &&
+        strcmp(passphrase->raw, passphrase->text) != 0)
+        status = seal_backup_unwrap(
+            bytes_from_text(passphrase->raw), catalog->cluster, catalog->secrets, &plain);
     if (status == STATUS_OK)
         status = list_decode(writer_slice(&plain), out);
     if (status != STATUS_OK)

@@ -294,7 +294,7 @@ static void shard_json(const struct backup_survey *survey, const struct catalog_
 
         if (run->is_missing)
             missing_add(missing, name, run->position, run->position + run->count,
-                run->is_expired  ? "expired, and deleted from the bucket"
+                run->is_expired  ? "expired, and no longer in the bucket"
                 : run->is_damage ? "damaged in the backup"
                                  : "given up before the backup");
     }

@@ -31,6 +31,11 @@ static void key_of(
     cold_layout_key(piece->cluster, key, out);
 }
 
+void bucket_piece_folder(const struct bucket_piece *piece, char out[COLD_KEY_BYTES])
+{
+    key_of(piece, true, 0, out);
+}
+
 static void add_extent(struct bucket_piece *piece, struct bucket_extent extent)
 {
     if ((piece->count & (piece->count - 1)) == 0)
@@ -130,7 +135,7 @@ static int find_extents(struct bucket_piece *piece)
 {
     char folder[COLD_KEY_BYTES];
 
-    key_of(piece, true, 0, folder);
+    bucket_piece_folder(piece, folder);
     piece->is_whole = false;
     for (uint32_t i = 0; !piece->is_whole && i < (piece->upload.id != 0 ? 1 : TRIES_MAX); i++) {
         piece->count = 0;
@@ -146,12 +151,21 @@ static int find_extents(struct bucket_piece *piece)
 int bucket_piece_open(struct bucket_piece *piece)
 {
     ADMIN_TRY(find_extents(piece));
+    /* The last block names the checkpoint. The segment may have grown after the cut. */
+    while (piece->upload.id != 0 && piece->is_last && piece->count > 0) {
+        struct bucket_extent last = piece->extents[piece->count - 1];
+        uint64_t next = 0;
+
+        ADMIN_TRY(scan(piece, &last, &next));
+        if (piece->upload.length == piece->piece->end)
+            break;
+        piece->extents[piece->count - 1] = last;
+        if (last.size_bytes > 0)
+            break;
+        piece->count--;
+    }
     piece->piece->bytes = size_of(piece);
-    if (piece->upload.id == 0 || !piece->is_last || piece->count == 0)
-        return ADMIN_DONE;
-    struct bucket_extent last = piece->extents[piece->count - 1];
-    uint64_t next = 0;
-    return scan(piece, &last, &next);
+    return ADMIN_DONE;
 }
 
 /* `*is_whole` becomes false if an object is missing or short. */

@@ -30,4 +30,6 @@ struct bucket_piece {
 int bucket_piece_open(struct bucket_piece *piece);
 /* What the objects no longer have is read as zeros. */
 int bucket_piece_read(struct bucket_piece *piece, uint64_t offset, uint8_t *out, size_t size_bytes);
+/* Writes the beginning that the keys of its objects share. */
+void bucket_piece_folder(const struct bucket_piece *piece, char out[COLD_KEY_BYTES]);
 void bucket_piece_close(struct bucket_piece *piece);

@@ -264,7 +264,7 @@ static void judge_restore(struct health_judge *judge)
         "instance can be created or deleted.");
     ADVISE(judge, "If the restore was interrupted, run it again with the same flags to resume it. "
                   "To cancel it, run `tidectl cluster restore --abort`.");
-    COMMAND(judge, "tidectl cluster restore DIR");
+    COMMAND(judge, "tidectl cluster restore DIR_OR_URL");
 }
 
 /* ---- time and versions ----------------------------------------------------------------------- */

@@ -312,6 +312,7 @@ static void judge_uploads(struct health_judge *judge)
     const struct health_facts *facts = judge->facts;
     struct shard_names shards = { .count = 0 };
     char object[UPLOAD_OBJECT_TEXT_BYTES], from[TEXT_TIME_BYTES], to[TEXT_TIME_BYTES];
+    const char *cause = "";
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < facts->segment_count; i++) {
@@ -321,6 +322,7 @@ static void judge_uploads(struct health_judge *judge)
             continue;
         if (count++ == 0) {
             upload_object_text(&segment->upload, segment->damaged_object, object);
+            cause = upload_object_cause(segment->damaged_object);
             text_time(segment->upload.first_time_ms, from);
             text_time(segment->upload.last_time_ms, to);
         }
@@ -330,8 +332,9 @@ static void judge_uploads(struct health_judge *judge)
         return;
     FIND(judge, HEALTH_BUCKET_DAMAGED, BYTES_NONE,
         "Some segments (%u) have missing or damaged objects in the bucket. Their readers wait, "
-        "unless a replica still has the blocks. The first is %s, of a segment from %s to %s.",
-        count, object, from, to);
+        "unless a replica still has the blocks. The first is %s, which is %s, of a segment from %s "
+        "to %s.",
+        count, object, cause, from, to);
     health_say_named(judge, HEALTH_ABOUT_SHARD, shards.list);
     ADVISE(judge, "A replica that has the blocks uploads them again. Otherwise restore the "
                   "objects, or accept the loss. This command shows the affected topics:");

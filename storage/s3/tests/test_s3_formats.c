@@ -201,7 +201,7 @@ Test(s3_formats, credentials_are_read_as_editors_save_them)
 Test(s3_formats, a_process_is_split_into_words_without_a_shell)
 {
     struct bytes file = BYTES_LITERAL(
-        "[default]\ncredential_process = \"/my tools/issue\"  -r'a b' $HOME;x ''\r\n");
+        "[default]\ncredential_process = \"/my tools/issue\"  -r'a b' $HOME\\ x ''\r\n");
     char *words[S3_ISSUER_WORDS_MAX + 1], unclosed[] = "issue 'a";
     struct mem mem;
 
@@ -211,7 +211,7 @@ Test(s3_formats, a_process_is_split_into_words_without_a_shell)
     cr_assert(s3_issuer_split(source.process, words));
     cr_assert_str_eq(words[0], "/my tools/issue");
     cr_assert_str_eq(words[1], "-ra b");
-    cr_assert_str_eq(words[2], "$HOME;x");
+    cr_assert_str_eq(words[2], "$HOME x");
     cr_assert_str_eq(words[3], "");
     cr_assert_null(words[4]);
     cr_assert_not(s3_issuer_split(unclosed, words));

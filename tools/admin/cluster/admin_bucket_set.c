@@ -97,7 +97,7 @@ static int take_flags(
 /* The passphrase itself does not leave this host. */
 static int take_passphrase(struct admin *admin, const char *path, struct seal_salted *out)
 {
-    struct admin_passphrase passphrase = { "" };
+    struct admin_passphrase passphrase = { .text = "" };
     int code = admin_passphrase_read(admin, path, &passphrase);
 
     if (code == ADMIN_DONE)

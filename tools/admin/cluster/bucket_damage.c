@@ -118,8 +118,14 @@ int bucket_damage_confirm(
         struct meta_segment segment = damage->segments[i];
 
         ADMIN_TRY(inquire(&inquiry, &segment));
+        uint32_t cause = segment.damaged_object & UPLOAD_OBJECT_CAUSE;
         if (!uuid_is_zero(inquiry.holder))
             held_count++;
+        else if (copies_upload_is_damaged(&segment) && cause == UPLOAD_OBJECT_ARCHIVED &&
+                 !is_forced)
+            return admin_fail(meta->admin, ADMIN_CONFLICT, "bucket",
+                "copy them to a storage class that can be read at once; --force gives them up",
+                "objects of segment %u are archived, and not lost", segment.id.seq);
         else if (copies_upload_is_damaged(&segment))
             damage->segments[lost_count++] = segment;
     }
@@ -204,6 +210,7 @@ static struct json_value *segment_json(
     char key[UPLOAD_OBJECT_TEXT_BYTES];
     upload_object_text(&segment->upload, segment->damaged_object, key);
     json_put_text(object, "object", key);
+    json_put_text(object, "cause", upload_object_cause(segment->damaged_object));
     json_put_u64(object, "blocks", segment->damaged_end - segment->damaged_first);
     cluster_json_time(object, "from", from_ms);
     cluster_json_time(object, "to", to_ms);

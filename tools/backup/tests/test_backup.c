@@ -213,7 +213,8 @@ Test(backup, no_flipped_byte_of_a_manifest_passes)
 
 Test(backup, secrets_open_to_their_passphrase_and_cluster_alone)
 {
-    static const struct admin_passphrase right = { "twelve letters" }, wrong = { "twelve letter" };
+    static const struct admin_passphrase right = { .text = "twelve letters" },
+                                         wrong = { .text = "twelve letter" };
     struct catalog *catalog = &fixture.catalog;
     struct backup_secrets secrets;
     struct meta_receipt_key key;

@@ -11,6 +11,7 @@
 #include "meta/node/metadata_node_private.h"
 
 #define LOOK_MS     200u
+#define STEADY_MS   1000u
 #define NAME_FORMAT "upload %016" PRIx64 " of shard %" PRIu64 " seq %u"
 #define NAME(name)  (name).id, (name).shard, (name).seq
 
@@ -164,8 +165,21 @@ static bool is_partly_dropped(const struct sim_cold_ledger *ledger, const struct
            segment_first_needed(segment) > u64_max(cold->upload.first, cold->trim);
 }
 
-static void look_at_drops(struct sim_cold_ledger *ledger, const struct segment_store *store)
+static void look_at_policy(struct sim_cold_ledger *ledger, uint32_t place)
 {
+    const struct segment_store *store = sim_cold_ledger_store(&ledger->op->world->nodes[place]);
+    uint64_t keep_local_ms = store == NULL || store->cold.is_short ? 0 : store->cold.keep_local_ms;
+
+    if (keep_local_ms != ledger->keep_local_ms[place])
+        ledger->steady_ms[place] = sim_world_now_ms(ledger->op->world);
+    ledger->keep_local_ms[place] = keep_local_ms;
+}
+
+static void look_at_drops(
+    struct sim_cold_ledger *ledger, const struct segment_store *store, uint32_t place)
+{
+    bool is_steady = sim_world_now_ms(ledger->op->world) > ledger->steady_ms[place] + STEADY_MS;
+
     for (const struct segment *segment = store->table.segments; segment != NULL;
         segment = (const struct segment *)segment->hh.next) {
         const struct segment_cold *cold = &segment->cold;
@@ -181,6 +195,11 @@ static void look_at_drops(struct sim_cold_ledger *ledger, const struct segment_s
         if (!upload->is_committed && !upload->is_uncertain)
             sim_cold_ledger_fail(ledger,
                 "blocks were dropped, but " NAME_FORMAT " is not committed", NAME(upload->name));
+        if (!upload->is_dropped && is_steady && ledger->keep_local_ms[place] > 0 &&
+            store->cold.time_ms + SIM_TIME_APART_MS_MAX <
+                cold->upload.last_time_ms + ledger->keep_local_ms[place])
+            sim_cold_ledger_fail(
+                ledger, NAME_FORMAT " has replaced a copy before keep-local", NAME(upload->name));
         ledger->figures.dropped += !upload->is_dropped;
         upload->is_dropped = ledger->has_drops = true;
     }
@@ -201,15 +220,17 @@ void sim_cold_ledger_look(struct sim_cold_ledger *ledger)
     const struct sim_world *world = ledger->op->world;
     bool is_due = sim_world_now_ms(world) >= ledger->look_ms;
 
-    for (uint32_t i = 0; i < world->count; i++)
+    for (uint32_t i = 0; i < world->count; i++) {
         look_at_voter(ledger, i);
+        look_at_policy(ledger, i);
+    }
     ledger->has_drops &= !is_due;
     for (uint32_t i = 0; is_due && i < world->count; i++) {
         const struct sim_node *node = &world->nodes[i];
         const struct segment_store *store = sim_cold_ledger_store(node);
 
         if (store != NULL)
-            look_at_drops(ledger, store);
+            look_at_drops(ledger, store, i);
         if (is_up(node, SIM_COMPUTE))
             ownership_each_serving(node->compute->ownership, look_at_floor, ledger);
         ledger->look_ms = sim_world_now_ms(world) + LOOK_MS;

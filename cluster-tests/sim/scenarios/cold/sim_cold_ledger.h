@@ -1,6 +1,7 @@
 /* Follows each upload of a run, and checks these invariants:
  *
  *  - A replica drops blocks only for an upload that the metadata has committed.
+ *  - A segment stays on the disks for keep-local, also when it moves, unless space is short.
  *  - A replica drops all blocks of a segment, or none.
  *  - No waiting timer or open transaction is in a released segment.
  *  - An object is deleted only a grace period after its upload was condemned.
@@ -37,6 +38,8 @@ struct sim_cold_ledger {
     uint64_t look_ms;                       /* when the other nodes are checked next */
     bool has_bucket;                        /* in the state that a voter has applied last */
     bool has_drops;                         /* at the last look */
+    /* Each storage node's keep-local, and since when it has served with that and enough space. */
+    uint64_t keep_local_ms[SIM_NODES_OF_CLUSTER], steady_ms[SIM_NODES_OF_CLUSTER];
     struct sim_cold_figures figures;
     char wrong[240]; /* the first violation */
 };

@@ -10,7 +10,7 @@
 #define OLD        "old/"
 #define KILL_COUNT 2u
 
-static const struct admin_passphrase passphrase = { "a simulated passphrase" };
+static const struct admin_passphrase passphrase = { .text = "a simulated passphrase" };
 
 void sim_cold_restore_set_key(struct sim_cold *cold, struct admin *admin)
 {

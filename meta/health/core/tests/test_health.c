@@ -360,7 +360,8 @@ static struct health_loss loss;
     X(mirror_shards,                                                                               \
         (facts.mirrors = &lacking, facts.mirror_count = 1, lack.kind = MIRROR_STATE_SHARDS),       \
         "mirror.shards:shop", "$ tidectl mirror status --instance shop")                           \
-    X(restore, facts.is_restoring = true, "restore.unfinished", "$ tidectl cluster restore DIR")   \
+    X(restore, facts.is_restoring = true, "restore.unfinished",                                    \
+        "$ tidectl cluster restore DIR_OR_URL")                                                    \
     X(expires, nodes[C1].seconds_left[HEALTH_OF_NODE]--, "certificate.expires:c1",                 \
         "a$ journalctl -u tidemq-compute -n 100")                                                  \
     X(lives_briefly,                                                                               \

@@ -67,7 +67,7 @@ static int passphrase_get(
     struct admin *admin, const struct admin_args *args, bool is_new, struct admin_passphrase *out)
 {
     const char *path = admin_args_text(args, "passphrase-file", NULL);
-    struct admin_passphrase again = { "" };
+    struct admin_passphrase again = { .text = "" };
 
     if (path != NULL) {
         ADMIN_TRY(admin_passphrase_read(admin, path, out));

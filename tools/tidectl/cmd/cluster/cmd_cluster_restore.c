@@ -245,6 +245,8 @@ static int restore_from(struct run *run, const struct admin_args *args)
 
     ADMIN_TRY(admin_meta_begin(admin, &run->meta));
     ADMIN_TRY(backup_restore_check(&run->meta, &run->dir.catalog));
+    if (run->bucket.skipped_count > 0 && run->dir.catalog.secrets.size_bytes > 0)
+        tool_say("note: if the passphrase was changed lately, this point needs the earlier one");
     if (run->dir.catalog.secrets.size_bytes > 0 &&
         (!admin_args_has(args, "new-secrets") || admin_args_has(args, "passphrase-file")))
         ADMIN_TRY(cmd_cluster_backup_unlock(args, &run->dir, &run->secrets));

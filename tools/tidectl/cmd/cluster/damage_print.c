@@ -29,7 +29,7 @@ void damage_print_table(struct admin *admin, const struct json_value *list)
     static const struct tool_column columns[] = { { "SHARD", "shard", NULL },
         { "SEGMENT", "segment", NULL }, { "BLOCKS", "blocks", NULL }, { "FROM", "from", NULL },
         { "TO", "to", NULL }, { "TOPICS", "topics", cell_topics },
-        { "FIRST OBJECT", "object", NULL }, { 0 } };
+        { "FIRST OBJECT", "object", NULL }, { "CAUSE", "cause", NULL }, { 0 } };
 
     if (json_count(list) == 0)
         return;
