@@ -195,7 +195,9 @@ static void look_at_drops(
         if (!upload->is_committed && !upload->is_uncertain)
             sim_cold_ledger_fail(ledger,
                 "blocks were dropped, but " NAME_FORMAT " is not committed", NAME(upload->name));
-        if (!upload->is_dropped && is_steady && ledger->keep_local_ms[place] > 0 &&
+        /* A later version may replace the objects of blocks that were dropped before. */
+        if (!upload->is_dropped && upload->name.version == 1 && is_steady &&
+            ledger->keep_local_ms[place] > 0 &&
             store->cold.time_ms + SIM_TIME_APART_MS_MAX <
                 cold->upload.last_time_ms + ledger->keep_local_ms[place])
             sim_cold_ledger_fail(
