@@ -32,10 +32,15 @@ def leave_in_custody(opened: cluster.Cluster, client: str, suffix: str) -> None:
     with classic_data.connect(client) as connection:
         is_ready = pop(connection, suspects)
         time.sleep(INVISIBLE_SECONDS + 0.5)
-        is_ready = is_ready and pop(connection, suspects) and pop(connection, steps)
+        # A poll can end before the gateway has begun the trial.
+        is_ready = is_ready and any(pop(connection, suspects) for _ in range(5))
+    with classic_data.connect(client) as connection:
+        is_ready = is_ready and any(pop(connection, steps) for _ in range(5))
     opened.do("group", "reset", steps, "--to", "earliest", "--yes", *HERE)
-    if not is_ready or opened.ask("group", "show", steps, *HERE)["staleBatches"] != 1:
+    if not is_ready:
         raise cluster.Refused("the POP consumer has not got its messages")
+    if opened.ask("group", "show", steps, *HERE)["staleBatches"] != 1:
+        raise cluster.Refused("no message group waits after the reset")
 
 
 def store(opened: cluster.Cluster, *instance_flags: str) -> list[str]:
