@@ -133,9 +133,11 @@ static MUST_USE enum status judge(struct fsm_call *call, uint64_t deleted_shard_
     }
     if (BUG(call, missing_row_deletes) && (status != STATUS_OK || row.segment.upload.id == 0))
         is_replaced = true;
-    *verdict = is_trimmed && call->format >= FORMAT_CUSTODY ? UPLOAD_EXPIRED
-               : is_trimmed || is_replaced                  ? UPLOAD_OBSOLETE
-                                                            : UPLOAD_KEPT;
+    *verdict = UPLOAD_KEPT;
+    if (is_trimmed && call->format >= FORMAT_CUSTODY)
+        *verdict = UPLOAD_EXPIRED;
+    else if (is_trimmed || is_replaced)
+        *verdict = UPLOAD_OBSOLETE;
     return STATUS_OK;
 }
 
