@@ -39,7 +39,7 @@ static void reset_to(enum group_to to)
 /* Does what the shard does with a receipt from before the reset. */
 static void use_receipt(enum shard_op_kind kind, struct record_entry entry)
 {
-    struct shard_invisible op = { .head = { .given = held_given, .wait.kind = kind },
+    struct shard_invisible op = { .head = { .given = held_given, .wait.kind = (uint8_t)kind },
         .group = GROUP,
         .topic = TOPIC,
         .offset = entry.offset,
