@@ -12,9 +12,9 @@ tide_test(base_tests
     SOURCES
         tests/test_arena.c tests/test_assert.c tests/test_checksum.c tests/test_compress.c
         config/tests/test_config.c tests/test_crc32c.c config/tests/test_flags.c tests/test_heap.c tests/test_log.c tests/test_mem.c
-        tests/test_metrics.c tests/test_prng.c tests/test_read_order.c tests/test_reader.c
+        tests/test_metrics.c tests/test_prng.c tests/test_reader.c
         tests/test_sql.c tests/test_status.c tests/test_text.c tests/test_timers.c
-        tests/test_runner.c tests/test_window.c
+        tests/test_fair_share.c tests/test_runner.c tests/test_window.c
     USES tide_base)
 tide_bench(bench_checksum SOURCES bench/bench_checksum.c USES tide_env_uv)
 tide_fuzz(fuzz_text SOURCES fuzz/fuzz_text.c CORPUS fuzz/corpus_text USES tide_base)
@@ -25,7 +25,7 @@ tide_library(tide_env_sim
 tide_test(env_contract_tests
     SOURCES
         tests/env_fixture.c tests/test_env_contract.c tests/test_env_contract_stream.c tests/test_env_uv.c tests/test_env_uv_crowd.c
-        tests/test_env_uv_child.c tests/test_env_uv_heap.c tests/test_env_uv_process.c
+        tests/test_env_uv_child.c tests/test_env_uv_heap.c tests/test_env_uv_process.c tests/test_read_order.c
     USES tide_env_uv tide_env_sim)
 # It puts functions of its own in the place of libc's.
 tide_test(env_ports_tests SOURCES tests/env_fixture.c tests/test_env_uv_ports.c USES tide_env_uv tide_env_sim)

@@ -19,7 +19,7 @@
 #include "base/env_uv/env_uv.h"
 #include "base/list.h"
 #include "base/prng.h"
-#include "base/read_order.h"
+#include "base/env_uv/read_order.h"
 #include "base/timers.h"
 
 #define ENV_UV_READ_BUFFER_BYTES  (64 * 1024)

@@ -2,7 +2,7 @@
  * Method: turns over streams that always have something, on a clock that each read moves. */
 #include <criterion/criterion.h>
 
-#include "base/read_order.h"
+#include "base/env_uv/read_order.h"
 
 #define STREAM_COUNT 101u
 #define READ_NS      100000u

@@ -1,5 +1,5 @@
 /* See read_order.h. */
-#include "base/read_order.h"
+#include "base/env_uv/read_order.h"
 
 #include "base/assert.h"
 #include "base/bytes.h"
