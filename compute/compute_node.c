@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "compute/quota/admission.h"
 #include "compute/broker/consume/consume.h"
+#include "compute/broker/tenant.h"
 #include "compute/forget.h"
 #include "compute/monitoring/losses.h"
 #include "compute/monitoring/mirror_lag.h"
@@ -813,6 +814,27 @@ static void compute_make_routing(struct compute_node *node)
         .router = node->router };
 }
 
+/* Each protocol has a client-limit of its own, so the fuller one counts. */
+static struct pool_uses compute_measure(void *context)
+{
+    const struct compute_node *node = (const struct compute_node *)context;
+    const struct compute_config *config = node->config;
+    uint64_t connection_count = node->port == NULL ? 0 : port_connection_count(node->port);
+    uint64_t classic_count = node->port == NULL ? 0 : port_classic_client_count(node->port);
+    uint64_t request_bytes = 0;
+    struct pool_uses uses = { { 0 } };
+
+    for (const struct tenant *tenant = node->broker.tenants; tenant != NULL;
+         tenant = (const struct tenant *)tenant->hh.next)
+        request_bytes += tenant->request_bytes;
+    pool_uses_set(&uses, POOL_CONNECTIONS, connection_count, config->connection_limit);
+    pool_uses_set(&uses, POOL_CLIENTS, u64_max(session_count(node->sessions), classic_count),
+        config->client_limit);
+    pool_uses_set(&uses, POOL_STATE_BYTES, node->metrics.state_bytes, config->node_state_bytes);
+    pool_uses_set(&uses, POOL_REQUEST_BYTES, request_bytes, config->request_bytes);
+    return uses;
+}
+
 /* Creates the parts that report this node's health to the cluster. */
 static void compute_make_membership(struct compute_node *node)
 {
@@ -843,6 +865,7 @@ static void compute_make_membership(struct compute_node *node)
         .on_refused = compute_on_refused,
         .on_drained = compute_on_drained,
         .on_left = compute_on_left,
+        .measure = compute_measure,
         .context = node };
     node->membership = membership_create(&membership);
 }

@@ -49,6 +49,7 @@ struct membership {
     uint64_t surplus_ns; /* since when it is surplus and owns nothing; 0: it is not */
     uint64_t given_ms;   /* until when simple consumers may acknowledge what they got here */
     uint32_t late_count, eager_count;
+    struct pool_uses uses;
     uint32_t refused_count; /* REGISTER in a row that may succeed later */
     struct {
         uint64_t (*clock_ns)(void *context); /* NULL: there is none */
@@ -137,6 +138,8 @@ static void renew_call(struct membership *membership)
             .time_ms = cluster_view_told_ms(options->view),
             .tps = membership->tps,
             .cpu_in_thousand = membership->cpu.in_thousand,
+            .has_uses = *cluster_view_format(options->view) >= FORMAT_TENANTS,
+            .uses = membership->uses,
             .links = *reach_links(options->reach) },
         .deadline_ns = env_now_ns(options->env) + RENEW_LIMIT_MS * 1000000u,
         .done = on_renewed,
@@ -178,6 +181,7 @@ static void renew(struct env_timer *timer)
     membership->tps = (operations - membership->operations) * 1000u / options->config->renew_ms;
     membership->operations = operations;
     measure_cpu(membership);
+    membership->uses = options->measure(options->context);
     look_for_drain(membership);
     renew_call(membership);
 }

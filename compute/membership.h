@@ -43,6 +43,8 @@ struct membership_options {
     void (*on_drained)(void *context);
     /* Called once, from the event loop. The callee releases the shards that are still here. */
     void (*on_left)(void *context);
+    /* Returns how much of its limits the node uses. The autoscaler adds nodes by that. */
+    struct pool_uses (*measure)(void *context);
     void *context;
 };
 

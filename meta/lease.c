@@ -166,6 +166,7 @@ bool lease_renew(struct lease *lease, const struct meta_renew *renew, uint64_t n
     node->format = u32_max(renew->format, FORMAT_FIRST);
     node->journal = renew->journal;
     node->cpu_in_thousand = (uint32_t)u64_min(renew->cpu_in_thousand, 1000);
+    node->uses = renew->uses;
     if (node->is_draining)
         node->drained_ns = now_ns;
     node->is_reported = false;

@@ -57,6 +57,7 @@ struct lease_node {
     uint64_t heard_ns;        /* its last renewal or copy of one, also at a follower; 0: none */
     struct meta_links links;  /* as it told them then */
     uint32_t cpu_in_thousand; /* of a core, used by its event loop */
+    struct pool_uses uses;    /* as it has told them; they may be above POOL_USE_FULL */
     enum lease_fitness fitness;
     uint64_t worse_ns;   /* since then its links are worse than another node's; 0: they are not */
     uint64_t cut_ns;     /* since then it is cut from a better node; 0: it is not */

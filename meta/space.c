@@ -51,6 +51,8 @@ struct space {
 
 #define RESERVE_BYTES_MIN MIB(16) /* a few of the largest messages */
 
+#define PURGED_PARTS 16u /* The row follows the purged bytes when they differ by this part. */
+
 uint64_t space_rule_fits(const uint64_t *space_bytes, uint32_t count, uint32_t replicas)
 {
     uint32_t copies = (uint32_t)u64_min(replicas, count);
@@ -91,6 +93,14 @@ bool space_rule_is_reserve_used(
 
     return instance->full_bytes != 0 &&
            stored_bytes > rate_add(u64_max(instance->full_bytes, limit_bytes), reserve_bytes);
+}
+
+uint64_t space_rule_purged(const struct meta_instance *instance, uint64_t purged_bytes)
+{
+    uint64_t row_bytes = instance->purged_bytes;
+    uint64_t apart_bytes = u64_max(purged_bytes, row_bytes) - u64_min(purged_bytes, row_bytes);
+
+    return apart_bytes > row_bytes / PURGED_PARTS ? purged_bytes : row_bytes;
 }
 
 struct meta_shard_deleted space_rule_deleted(const struct meta_shard_deleted *before,
@@ -297,6 +307,13 @@ static uint64_t limit_of(struct space *space, const struct meta_instance *instan
         space->stored_bytes - tallies_sum(&space->stored, instance->id.value));
 }
 
+/* Cold bytes count only towards an instance's own limit. */
+static uint64_t deleted_bytes(struct space *space, const struct meta_instance *instance)
+{
+    return tallies_sum(instance->max_storage_bytes != 0 ? &space->deleted : &space->hot_deleted,
+        instance->id.value);
+}
+
 static uint64_t counted_bytes(struct space *space, const struct meta_instance *instance)
 {
     uint64_t forgiven_bytes_max = space_rule_forgiven(instance, limit_of(space, instance));
@@ -304,7 +321,7 @@ static uint64_t counted_bytes(struct space *space, const struct meta_instance *i
 
     return space_counted(
         tallies_sum(counts_cold ? &space->stored : &space->hot, instance->id.value),
-        tallies_sum(counts_cold ? &space->deleted : &space->hot_deleted, instance->id.value),
+        deleted_bytes(space, instance),
         BUG(space->env, deleted_all_forgiven) ? 0 : forgiven_bytes_max);
 }
 
@@ -377,18 +394,21 @@ static bool instance_visit(void *context, const struct meta_row *row)
     bool is_full = space_rule_is_full(instance, stored_bytes, limit_bytes);
     bool is_reserve_used =
         is_full && space_rule_is_reserve_used(instance, stored_bytes, limit_bytes);
-    uint64_t full_bytes = 0;
+    uint64_t full_bytes = 0, purged_bytes = 0;
 
     if (is_full && store_format(space->propose->store) >= FORMAT_CLIENTS)
         full_bytes = instance->full_bytes != 0 ? instance->full_bytes : stored_bytes;
-    if (is_full == instance->is_full && is_reserve_used == instance->is_reserve_used &&
-        full_bytes == instance->full_bytes)
+    if (is_full && store_format(space->propose->store) >= FORMAT_TENANTS)
+        purged_bytes = space_rule_purged(instance, deleted_bytes(space, instance));
+    bool is_news = is_full != instance->is_full || is_reserve_used != instance->is_reserve_used ||
+                   full_bytes != instance->full_bytes;
+    if (!is_news && purged_bytes == instance->purged_bytes)
         return true;
-    if (is_reserve_used)
+    if (is_news && is_reserve_used)
         LOG_EVENT(space->env, LOG_WARN, "instance.reserve_used", "instance=%.*s stored_bytes=%llu",
             (int)instance->name.size_bytes, (const char *)instance->name.base,
             (unsigned long long)stored_bytes);
-    else
+    else if (is_news)
         LOG_EVENT(space->env, is_full ? LOG_WARN : LOG_INFO,
             is_full ? "instance.full" : "instance.has_room",
             "instance=%.*s stored_bytes=%llu limit_bytes=%llu", (int)instance->name.size_bytes,
@@ -403,7 +423,8 @@ static bool instance_visit(void *context, const struct meta_row *row)
                 .max_storage_bytes = instance->max_storage_bytes,
                 .is_full = is_full,
                 .is_reserve_used = is_reserve_used,
-                .full_bytes = full_bytes } } };
+                .full_bytes = full_bytes,
+                .purged_bytes = purged_bytes } } };
     propose_submit(space->propose, NULL, op);
     return space->command_count < COMMANDS_MAX;
 }

@@ -48,6 +48,8 @@ bool space_rule_is_full(
  * reserve counts from `full_bytes`, because an operator may have set the limit far below that. */
 bool space_rule_is_reserve_used(
     const struct meta_instance *instance, uint64_t stored_bytes, uint64_t limit_bytes);
+/* Returns the figure for the instance's row. Small changes are not worth a command. */
+uint64_t space_rule_purged(const struct meta_instance *instance, uint64_t purged_bytes);
 /* A shard's new figures, from its owner's report and its bytes on disk. Bytes that were deleted
  * earlier keep the ratio of that time, so it does not matter how later messages compress. */
 struct meta_shard_deleted space_rule_deleted(const struct meta_shard_deleted *before,

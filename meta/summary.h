@@ -8,7 +8,8 @@ struct summary {
     uint64_t format;
     uint64_t voters_lost, storage_lost;
     uint64_t storage_serving, compute_serving, compute_wanted;
-    uint64_t compute_late; /* the scaler's word: not of the rows */
+    uint64_t compute_late;                       /* the scaler's word: not of the rows */
+    uint64_t compute_missing, topics_overloaded; /* nor are these */
     uint64_t full_in_seconds;
     uint64_t replicas_most; /* of an instance */
     uint64_t instances_full;

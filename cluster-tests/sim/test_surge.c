@@ -36,6 +36,7 @@ static struct {
     struct pool_names desired;
     uint32_t wanted_count, scale_in_count, shard_count;
     uint32_t queue_count, open_count;
+    uint8_t resource;
 } seen;
 
 /* ---- clients --------------------------------------------------------------------------------- */
@@ -106,6 +107,7 @@ static void on_row(const struct meta_row *row, UNUSED void *context)
 {
     if (row->table == META_TABLE_CLUSTER) {
         seen.desired = row->cluster.nodes_desired;
+        seen.resource = row->cluster.nodes_resource;
         seen.scale_in_count += meta_cluster_nodes_wanted(&row->cluster) < seen.wanted_count;
         seen.wanted_count = meta_cluster_nodes_wanted(&row->cluster);
     } else if (row->table == META_TABLE_INSTANCE) {
@@ -164,6 +166,19 @@ static uint32_t running_count(void)
     return count;
 }
 
+static struct shortages shortages(void)
+{
+    struct shortages all;
+
+    scaler_shortages(sim_world_node(&world, SIM_META, 1)->voter->scaler, &all);
+    return all;
+}
+
+static uint32_t alarm_count(void)
+{
+    return grower_alarms(sim_world_node(&world, SIM_META, 1)->voter->grower)->count;
+}
+
 #define WITHIN_S(seconds, condition)                                                               \
     for (uint64_t end_ms = sim_world_now_ms(&world) + (seconds) * UINT64_C(1000); !(condition);    \
         run_s(1))                                                                                  \
@@ -218,7 +233,8 @@ static void begin(uint32_t node_tps, uint32_t queue_count)
         sim_program_start(&programs[i], i < CLIENTS ? produce : consume);
     }
     run_s(10);
-    cr_assert(seen.shard_count == 4 && seen.queue_count == 8 && running_count() == 1);
+    cr_assert(seen.shard_count == 4 && running_count() == 1);
+    cr_assert_eq(seen.queue_count, queue_count == 0 ? 8 : queue_count);
 }
 
 static void end(void)
@@ -332,4 +348,58 @@ Test(surge, a_fixed_topic_is_named_and_grows_after_the_consent)
     cr_expect_eq(seen.open_count, 8, "a new leader repeats the wait");
     WITHIN_S(15, seen.open_count == 16);
     end();
+}
+
+Test(surge, an_ordinary_growth_is_no_finding)
+{
+    begin(NODE_TPS, 0);
+    load.sends_a_second = 60;
+    for (unsigned second = 0; second < 240; second++) {
+        run_s(1);
+        cr_assert(shortages().count == 0 && alarm_count() == 0, "after %u s", second);
+    }
+    cr_expect_eq(seen.shard_count, 8);
+    end();
+}
+
+Test(surge, a_burst_on_one_queue_is_no_finding)
+{
+    begin(NODE_TPS, 1);
+    for (unsigned second = 0; second < 120; second++) {
+        load.sends_a_second = second % 61 < 15 ? 40 : 1;
+        run_s(1);
+        cr_assert(shortages().count == 0 && alarm_count() == 0, "after %u s", second);
+    }
+    end();
+}
+
+Test(surge, one_queue_that_saturates_its_node_is_named)
+{
+    begin(1000 * NODE_TPS, 1);
+    world.on_life = give_cpu_clock;
+    give_cpu_clock(sim_world_node(&world, SIM_COMPUTE, 1), NULL);
+    load.sends_a_second = 15;
+    WITHIN_S(45, alarm_count() == 1);
+    load.sends_a_second = 1;
+    WITHIN_S(20, alarm_count() == 0);
+    end();
+}
+
+/* The clients stay on compute-1, so a second node does not relieve it, and no third one comes. */
+Test(surge, connections_add_a_node_and_keep_it)
+{
+    begin(NODE_TPS, 0);
+    struct compute_config *config = &sim_world_node(&world, SIM_COMPUTE, 1)->compute_config;
+    load.sends_a_second = 5;
+    run_s(10);
+    config->connection_limit = 2 * CLIENTS + 2;
+    WITHIN_S(15, running_count() == 2);
+    run_s(120);
+    sim_world_stop(sim_world_node(&world, SIM_META, 1), false);
+    run_s(120);
+    cr_expect(seen.wanted_count == 2 && seen.scale_in_count == 0);
+    cr_expect_eq(seen.resource, POOL_CONNECTIONS);
+    config->connection_limit = 1000;
+    end();
+    cr_expect_eq(seen.resource, POOL_TPS);
 }

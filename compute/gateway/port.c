@@ -430,6 +430,11 @@ bool port_is_resolving(const struct port *port)
     return remoting_is_resolving(port->remoting);
 }
 
+uint64_t port_classic_client_count(const struct port *port)
+{
+    return remoting_count_clients(port->remoting);
+}
+
 uint32_t port_connection_count(const struct port *port)
 {
     return port->conn_count;

@@ -23,6 +23,7 @@ MUST_USE enum status port_open(const struct port_options *options,
 MUST_USE enum status port_open_further(struct port *port, const char *list, uint32_t *holder_pid);
 void port_address(struct port *port, struct env_address *out);
 uint32_t port_connection_count(const struct port *port);
+uint64_t port_classic_client_count(const struct port *port);
 /* See remoting_is_resolving(). */
 bool port_is_resolving(const struct port *port);
 /* Closes all connections of clients. New ones are closed for as long as reach_refuses_clients(). */

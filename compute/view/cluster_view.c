@@ -297,6 +297,7 @@ static void fill_instance(struct view_instance *to, const struct meta_instance *
         .route = row->route,
         .is_full = row->is_full,
         .is_reserve_used = row->is_reserve_used,
+        .purged_bytes = row->purged_bytes,
         .max_storage_bytes = row->max_storage_bytes,
         .max_delay_ms = row->max_delay_ms != 0 ? row->max_delay_ms : INSTANCE_DELAY_MS_DEFAULT,
         .retention_ms = row->retention_ms,

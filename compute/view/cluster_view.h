@@ -34,8 +34,9 @@ struct view_instance {
     uint32_t shard_count, initial_shard_count; /* neither is 0 */
     uint64_t grown_ms;
     uint8_t replicas, ack_quorum, route;
-    bool is_full;         /* it stores more than it may */
-    bool is_reserve_used; /* it may not even store retries and dead letters */
+    bool is_full;          /* it stores more than it may */
+    bool is_reserve_used;  /* it may not even store retries and dead letters */
+    uint64_t purged_bytes; /* as of meta_instance */
     uint64_t retention_ms, max_storage_bytes, max_delay_ms, restored_ms;
     uint64_t deleted_topic_max, deleted_group_max; /* as of meta_instance */
     struct meta_receipt_key receipt_keys[2];

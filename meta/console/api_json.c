@@ -85,6 +85,8 @@ struct json_value *api_json_pool(const struct meta_cluster *cluster, uint32_t se
     json_put_u64(object, "nodes", serving_count);
     json_put_u64(object, "wanted", meta_cluster_nodes_wanted(cluster));
     json_put_u64(object, "maxNodes", meta_cluster_nodes_max(cluster));
+    json_put_text(
+        object, "decidedBy", pool_resource_name((enum pool_resource)cluster->nodes_resource));
     return object;
 }
 

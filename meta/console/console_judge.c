@@ -122,6 +122,11 @@ static void judge_node(struct judge *judge, const struct health_node *node)
         { HEALTH_LOSING, "",
             "has messages that expired unread. `tidectl cluster health` names their groups" },
         { HEALTH_PARKED, "", "has parked transactions, which wait for a commit or a rollback" },
+        { HEALTH_TOO_FEW_NODES, "",
+            "reports that compute nodes are missing. `tidectl cluster health` says why" },
+        { HEALTH_SHARD_OVERLOADED, "",
+            "reports a load that scaling cannot relieve. `tidectl cluster health` names its "
+            "topic" },
         /* A disk that is only nearly full is shown in the list of nodes instead. */
         { HEALTH_STORAGE_FULL, "", node->is_full ? "has a full disk" : NULL },
         { HEALTH_BUCKET_FAILING, "",

@@ -7,7 +7,7 @@
 
 /* What the cluster's row says of nodes, with its zeros read. */
 struct written {
-    uint8_t provisioner;
+    uint8_t provisioner, resource;
     uint32_t nodes_max, wanted;
     struct pool_names desired;
 };
@@ -86,9 +86,9 @@ static bool read_written(struct autoscaler *autoscaler)
 
     if (!autoscaler->is_written_known &&
         store_get(store, store_scratch(store), META_TABLE_CLUSTER, 1, 0, &row) == STATUS_OK) {
-        autoscaler->written =
-            (struct written){ row.cluster.provisioner, meta_cluster_nodes_max(&row.cluster),
-                meta_cluster_nodes_wanted(&row.cluster), row.cluster.nodes_desired };
+        autoscaler->written = (struct written){ row.cluster.provisioner, row.cluster.nodes_resource,
+            meta_cluster_nodes_max(&row.cluster), meta_cluster_nodes_wanted(&row.cluster),
+            row.cluster.nodes_desired };
         autoscaler->is_written_known = true;
     }
     return autoscaler->is_written_known;
@@ -107,6 +107,19 @@ struct pools *autoscaler_pools(struct autoscaler *autoscaler)
         BUG(autoscaler->env, nodes_lost_with_leader) ? 1 : autoscaler->written.wanted, look.nodes,
         look.count);
     return autoscaler->pools;
+}
+
+void autoscaler_add_nodes(struct autoscaler *autoscaler)
+{
+    const struct lease *lease = &autoscaler->reconcile->lease;
+
+    ASSERT(autoscaler->pools != NULL);
+    for (uint32_t i = 0; i < lease->count; i++) {
+        const struct lease_node *node = &lease->nodes[i];
+
+        if (node->role == META_ROLE_COMPUTE && state_of(node) == POOLS_SERVING)
+            pools_second_add_node(autoscaler->pools, node->dedicated_to.value, &node->uses);
+    }
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
@@ -187,16 +200,22 @@ static void write_cluster(struct autoscaler *autoscaler)
         .from = written->wanted,
         .to = pools->wanted,
         .need = pools->tps };
+    bool has_resources = store_format(autoscaler->propose->store) >= FORMAT_TENANTS;
+    uint8_t resource = has_resources ? (uint8_t)pools->resource : 0;
 
     autoscaler->was_late &= pools->is_late;
     if (change.from != change.to) {
         change.reason = pools->reason;
+        if (change.reason == POOL_OUT_LIMIT && !has_resources)
+            change.reason = POOL_OUT;
+        else if (change.reason == POOL_OUT_LIMIT)
+            change.need = resource;
     } else if (pools->is_late && !autoscaler->was_late) {
         change.from = pools->serving;
         change.reason = POOL_LATE;
         autoscaler->was_late = true;
     } else if (written->provisioner == provisioner_of(autoscaler) &&
-               written->nodes_max == autoscaler->rules.max_count &&
+               written->resource == resource && written->nodes_max == autoscaler->rules.max_count &&
                memcmp(&written->desired, &pools->desired, sizeof(pools->desired)) == 0) {
         return;
     }
@@ -210,6 +229,7 @@ static void write_cluster(struct autoscaler *autoscaler)
             .cluster = { .provisioner = provisioner_of(autoscaler),
                 .nodes_max = autoscaler->rules.max_count,
                 .nodes_wanted = pools->wanted,
+                .nodes_resource = resource,
                 .nodes_desired = pools->desired,
                 .node_history = writer_slice(&entry) } } };
     propose_submit(autoscaler->propose, NULL, &command->op);

@@ -19,6 +19,8 @@ struct autoscaler *autoscaler_create(struct env *env, struct propose *propose,
 void autoscaler_destroy(struct autoscaler *autoscaler); /* no command in flight */
 /* Of this term, or NULL: the cluster's format has no autoscaler yet. */
 struct pools *autoscaler_pools(struct autoscaler *autoscaler);
+/* Adds the serving nodes to the pools' current second. Precondition: the pools exist. */
+void autoscaler_add_nodes(struct autoscaler *autoscaler);
 void autoscaler_term_end(struct autoscaler *autoscaler);
 /* Looks at the nodes, while we lead. */
 void autoscaler_tick(struct autoscaler *autoscaler);

@@ -13,10 +13,14 @@
 #include "meta/meta_config.h"
 #include "meta/state/store/store_instance.h"
 
-#define REPORT_LIFE_MS (TOPIC_RATES_PERIOD_MS * 6 / 5)
-#define PRESSED_ROUNDS 3u         /* in a row; they span ten seconds */
-#define RATES_MAX      (1u << 18) /* that one round reads */
-#define ARENA_BYTES    MIB(64)    /* for the rows of one instance's topics */
+#define REPORT_LIFE_MS    (TOPIC_RATES_PERIOD_MS * 6 / 5)
+#define PRESSED_ROUNDS    3u         /* in a row; they span ten seconds */
+#define ALARM_ROUNDS      5u         /* the same for an alarm, so that a burst raises none */
+#define RATES_MAX         (1u << 18) /* that one round reads */
+#define ARENA_BYTES       MIB(64)    /* for the rows of one instance's topics */
+#define SATURATED_ROUNDS  5u         /* in a row; they span twenty seconds */
+#define SATURATED_MAX     32u        /* nodes that are followed at once */
+#define SATURATED_PERCENT 80u        /* of a saturated node's TPS make one shard the cause */
 
 struct report {
     struct topic_rates told; /* its rates are in `bytes` */
@@ -30,6 +34,13 @@ struct pressed {
     struct instance_id id;
     uint64_t first_round, last_round;
     UT_hash_handle hh;
+};
+
+/* A compute node whose event loop is saturated. */
+struct saturated {
+    struct uuid node;
+    uint32_t round_count;
+    uint64_t tps; /* of its shards */
 };
 
 struct grower {
@@ -47,6 +58,8 @@ struct grower {
     struct report *reports;
     struct pressed *pressed;
     struct growth_alarms alarms;
+    struct saturated saturated[SATURATED_MAX];
+    uint32_t saturated_count;
 };
 
 /* A reported rate, for 1,000 seconds. */
@@ -94,7 +107,7 @@ static bool leads(struct grower *grower)
 
     if (term != grower->term) {
         expire(grower, UINT64_MAX, UINT64_MAX);
-        grower->alarms.count = 0;
+        grower->alarms.count = grower->saturated_count = 0;
         grower->term = term;
     }
     return term != 0;
@@ -158,6 +171,75 @@ static void press_shard(struct shard_id id, void *context)
         press(grower, row.shard.instance);
 }
 
+/* Returns the node's index in `saturated`, or saturated_count. */
+static uint32_t saturated_index(const struct grower *grower, struct uuid node)
+{
+    uint32_t index = 0;
+
+    while (index < grower->saturated_count && !uuid_equal(grower->saturated[index].node, node))
+        index++;
+    return index;
+}
+
+static void weigh_shard(struct shard_id id, void *context)
+{
+    struct grower *grower = (struct grower *)context;
+    struct store *store = grower->reconcile->store;
+    struct meta_row row;
+
+    if (store_get(store, store_scratch(store), META_TABLE_SHARD, id.value, 0, &row) != STATUS_OK)
+        return;
+    uint32_t index = saturated_index(grower, row.shard.owner.node);
+    if (index < grower->saturated_count)
+        grower->saturated[index].tps += loads_of(&grower->reconcile->loads, id);
+}
+
+/* The estimate of what a node carries is an average, so it misses a shard with costly messages. */
+static bool saturates(const struct grower *grower, const struct meta_shard *shard, uint32_t rounds)
+{
+    uint32_t index = saturated_index(grower, shard->owner.node);
+
+    return index < grower->saturated_count && grower->saturated[index].round_count >= rounds &&
+           loads_of(&grower->reconcile->loads, shard->id) * UINT64_C(100) >
+               grower->saturated[index].tps * SATURATED_PERCENT;
+}
+
+static void press_saturating(struct shard_id id, void *context)
+{
+    struct grower *grower = (struct grower *)context;
+    struct store *store = grower->reconcile->store;
+    struct meta_row row;
+
+    if (store_get(store, store_scratch(store), META_TABLE_SHARD, id.value, 0, &row) == STATUS_OK &&
+        saturates(grower, &row.shard, 1))
+        press(grower, row.shard.instance);
+}
+
+static void find_saturated(struct grower *grower)
+{
+    const struct lease *lease = &grower->reconcile->lease;
+    struct saturated found[SATURATED_MAX];
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < lease->count && count < SATURATED_MAX; i++) {
+        const struct lease_node *node = &lease->nodes[i];
+        uint32_t index = saturated_index(grower, node->uuid);
+
+        if (node->role == META_ROLE_COMPUTE && node->state == META_NODE_ACTIVE &&
+            node->cpu_in_thousand >= SATURATION_FULL)
+            found[count++] = (struct saturated){ .node = node->uuid,
+                .round_count = index < grower->saturated_count
+                                   ? grower->saturated[index].round_count + 1
+                                   : 1 };
+    }
+    grower->saturated_count = count;
+    if (count == 0)
+        return;
+    memcpy(grower->saturated, found, count * sizeof(found[0]));
+    loads_each_above(&grower->reconcile->loads, 0, weigh_shard, grower);
+    loads_each_above(&grower->reconcile->loads, 0, press_saturating, grower);
+}
+
 static bool instance_visit(void *context, const struct meta_row *row)
 {
     struct grower *grower = (struct grower *)context;
@@ -175,6 +257,7 @@ static MUST_USE enum status find_pressed(struct grower *grower)
     loads_each_above(&grower->reconcile->loads,
         (uint64_t)reconcile_node_tps(grower->reconcile) * GROWTH_HOT_PERCENT / 100, press_shard,
         grower);
+    find_saturated(grower);
     for (uint32_t i = 0; i < forecast->alarm_count; i++) {
         if (forecast->alarms[i].is_outgrown)
             press_shard((struct shard_id){ forecast->alarms[i].id }, grower);
@@ -282,6 +365,8 @@ static MUST_USE enum status add_shards(struct grower *grower, struct growth_fact
     for (uint32_t i = 0; i < facts->instance.shard_count; i++) {
         TRY(store_instance_shard(store, store_scratch(store), facts->instance.id, i, &row));
         facts->shard_tps[i] = loads_of(&grower->reconcile->loads, row.shard.id);
+        facts->is_hot[i] = loads_is_hot(&grower->reconcile->loads, row.shard.id) ||
+                           saturates(grower, &row.shard, SATURATED_ROUNDS);
         other_tps -= u64_min(facts->shard_tps[i], other_tps);
         for (uint32_t k = 0; k < forecast->alarm_count; k++)
             facts->is_outgrown[i] |=
@@ -318,7 +403,7 @@ static void plan_instance(
     struct grower *grower, struct arena *arena, const struct rate *rates, uint32_t count)
 {
     struct store *store = grower->reconcile->store;
-    uint32_t topic_count = 1;
+    uint32_t topic_count = 1, alarm_count = grower->alarms.count;
     struct meta_row row;
 
     if (store_get(store, arena, META_TABLE_INSTANCE, rates->told.instance.value, 0, &row) !=
@@ -340,6 +425,11 @@ static void plan_instance(
     if (add_shards(grower, &facts) == STATUS_OK)
         grower->shard_count =
             facts.other_shard_count + growth_plan(&facts, submit, grower, &grower->alarms);
+    const struct pressed *pressed = pressed_find(grower, facts.instance.id);
+    ASSERT(pressed != NULL);
+    if (grower->round + 1 < pressed->first_round + ALARM_ROUNDS &&
+        memchr(facts.is_hot, true, sizeof(facts.is_hot)) == NULL)
+        grower->alarms.count = alarm_count;
     mem_free(grower->env->mem, facts.topics);
 }
 

@@ -222,6 +222,10 @@ static bool decide_visit(void *context, const struct meta_row *row)
     }
     bool is_changed = elastic_step(&scaler->times, &capacity, need, decision->end * 1000, &change);
     struct pools_demand demand = demand_of(&row->instance, &capacity, traffic);
+    demand.instance = row->instance.id;
+    demand.traffic_tps = traffic;
+    demand.is_stopped = row->instance.capacity.stopped_by != 0 && demand.wanted_tps != 0 &&
+                        need > row->instance.capacity.threshold;
     uint32_t node_tps = reconcile_node_tps(scaler->reconcile);
     if (node_tps < scaler->propose->defaults.node_tps && !BUG(scaler->env, saturation_ignored))
         demand.scaled_tps = traffic * scaler->propose->defaults.node_tps / node_tps;
@@ -312,6 +316,7 @@ static void decide(struct scaler *scaler)
         end };
     scaler->next_second = end;
     usage_expire(scaler->usage, now_ms / 1000);
+    scaler->reconcile->loads.hot_tps = reconcile_node_tps(scaler->reconcile);
     reconcile_on_second(scaler->reconcile);
     scaler->riser_count = 0;
     if (scaler->reconcile->is_disk_full || scaler->command_count >= COMMANDS_MAX)
@@ -320,10 +325,12 @@ static void decide(struct scaler *scaler)
         pools_second_begin(decision.pools);
     enum status status =
         store_all(scaler->propose->store, META_TABLE_INSTANCE, decide_visit, &decision);
-    if (status != STATUS_OK)
+    if (status != STATUS_OK) {
         LOG_EVENT(scaler->env, LOG_WARN, "instance.not_scaled", "status=%s", status_name(status));
-    else if (decision.pools != NULL)
+    } else if (decision.pools != NULL) {
+        autoscaler_add_nodes(scaler->autoscaler);
         pools_second_end(decision.pools, env_now_ms(scaler->env) + 1);
+    }
 }
 
 static bool has_compute(const struct lease *lease)
@@ -475,6 +482,15 @@ uint32_t scaler_node_limit(struct scaler *scaler)
     return pools->rules.is_provisioned && !pools->is_late
                ? u32_max(pools->rules.max_count, pools->serving)
                : pools->serving;
+}
+
+void scaler_shortages(struct scaler *scaler, struct shortages *out)
+{
+    const struct pools *pools = leads(scaler) ? autoscaler_pools(scaler->autoscaler) : NULL;
+
+    out->count = out->missing_count = 0;
+    if (pools != NULL)
+        pools_shortages(pools, out);
 }
 
 bool scaler_is_late(const struct scaler *scaler)

@@ -4,6 +4,7 @@
  * once they serve. All that it knows besides the rows begins anew with each term. */
 #pragma once
 
+#include "meta/capacity/core/shortage.h"
 #include "meta/propose.h"
 #include "meta/reconcile.h"
 #include "net/rpc/rpc_server.h"
@@ -26,5 +27,7 @@ MUST_USE enum status scaler_on_usage(struct scaler *scaler, struct rpc_request *
 const struct usage *scaler_usage(struct scaler *scaler);
 /* Returns how many compute nodes serve, or can be started. */
 uint32_t scaler_node_limit(struct scaler *scaler);
+/* A follower knows of no shortage. */
+void scaler_shortages(struct scaler *scaler, struct shortages *out);
 /* Compute nodes that a provisioner should have brought have not come. */
 bool scaler_is_late(const struct scaler *scaler);

@@ -736,6 +736,10 @@ void metadata_node_on_scrape(struct metadata_node *node)
     if (status != STATUS_OK)
         LOG_EVENT(node->env, LOG_WARN, "metrics.incomplete", "status=%s", status_name(status));
     node->summary.compute_late = scaler_is_late(node->scaler);
+    struct shortages shortages;
+    scaler_shortages(node->scaler, &shortages);
+    node->summary.compute_missing = shortages.missing_count;
+    node->summary.topics_overloaded = grower_alarms(node->grower)->count;
     const struct forecast *forecast = space_forecast(node->space);
     node->summary.full_in_seconds = forecast->alarm_count > 0 ? forecast->alarms[0].seconds : 0;
 }

@@ -151,6 +151,10 @@ static void put_nodes(struct writer *out, void *context)
     witnesses_put_cuts(&node->witnesses, out);
     survivor_put_returns(&node->survivor, out);
     if (node->sm.now == NODE_SERVING) {
+        struct shortages shortages;
+
+        scaler_shortages(node->scaler, &shortages);
+        shortages_put(&shortages, out);
         forecast_put_alarms(space_forecast(node->space), out);
         growth_alarms_put(grower_alarms(node->grower), out);
     }

@@ -98,6 +98,7 @@ enum status fsm_cluster_scale(struct fsm_call *call)
     row.cluster.provisioner = wanted->provisioner;
     row.cluster.nodes_max = wanted->nodes_max;
     row.cluster.nodes_wanted = wanted->nodes_wanted;
+    row.cluster.nodes_resource = wanted->nodes_resource;
     row.cluster.nodes_desired = wanted->nodes_desired;
     if (capacity_change_decode(&entry, &change) == STATUS_OK)
         row.cluster.node_history = capacity_history_add(row.cluster.node_history, &change, history);

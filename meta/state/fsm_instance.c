@@ -178,7 +178,7 @@ enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_
     row->instance.capacity = (struct capacity){ 0 };
     row->instance.history = BYTES_NONE;
     row->instance.is_full = row->instance.is_reserve_used = false;
-    row->instance.full_bytes = 0;
+    row->instance.full_bytes = row->instance.purged_bytes = 0;
     row->instance.is_asleep = row->instance.has_deletion = false;
     row->instance.asleep_at_ms = 0;
     TRY(specify(call, &row->instance, history));
@@ -307,6 +307,7 @@ enum status fsm_instance_full(struct fsm_call *call)
     row.instance.is_full = wanted->is_full;
     row.instance.is_reserve_used = wanted->is_reserve_used;
     row.instance.full_bytes = wanted->full_bytes;
+    row.instance.purged_bytes = wanted->purged_bytes;
     return store_put(call->store, &row);
 }
 

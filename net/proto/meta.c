@@ -389,11 +389,17 @@ static const struct fields_entry renew_fields[] = {
     FIXED_FIELD(meta_renew, links.storage_cut_count, 2),
     FIXED_FIELD(meta_renew, links.peer_cut_count, 2),
     FIXED_FIELD(meta_renew, links.cut_peer_ids, sizeof(uint32_t) * META_LINKS_PEERS_MAX),
+    LATER_FIELDS,
+    FLAG_FIELD(meta_renew, has_uses),
+    FIXED_FIELD(meta_renew, uses, sizeof(struct pool_uses)),
 };
+#define RENEW_USES_FIELDS 3u /* the last ones */
 
 void meta_renew_encode(struct writer *out, const struct meta_renew *renew)
 {
-    fields_encode(out, FIELDS(renew_fields), renew);
+    size_t count = ARRAY_COUNT(renew_fields) - (renew->has_uses ? 0 : RENEW_USES_FIELDS);
+
+    fields_encode(out, renew_fields, count, renew);
 }
 
 enum status meta_renew_decode(struct reader *in, struct meta_renew *out)

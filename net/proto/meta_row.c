@@ -64,6 +64,7 @@ static const struct field cluster_fields[] = {
     { "point_prior_ms", FIELD_U64, AT(cluster.point.prior_ms), 0, 22 },
     { "point_due_ms", FIELD_U64, AT(cluster.point.due_ms), 0, 22 },
     { "point_has_secrets", FIELD_BOOL, AT(cluster.point.has_secrets), 0, 22 },
+    { "nodes_resource", FIELD_U8, AT(cluster.nodes_resource), POOL_REQUEST_BYTES, 23 },
 };
 
 static const struct field node_fields[] = {
@@ -143,6 +144,7 @@ static const struct field instance_fields[] = {
     { "initial_shard_count", FIELD_U32, AT(instance.initial_shard_count), 0, 19 },
     { "grown_ms", FIELD_U64, AT(instance.grown_ms), 0, 19 },
     { "auto_queues", FIELD_U8, AT(instance.auto_queues), META_SWITCH_OFF, 19 },
+    { "purged_bytes", FIELD_U64, AT(instance.purged_bytes), 0, 23 },
 };
 
 static const struct field shard_fields[] = {

@@ -131,8 +131,9 @@ struct meta_cluster {
     uint32_t nodes_wanted;           /* 0: one */
     struct pool_names nodes_desired; /* these should run; empty without a provisioner */
     struct bytes node_history;
-    uint64_t uptime_ms;   /* grows while it runs and an instance sleeps, see fsm_cluster.c */
-    struct bytes revoked; /* operators whose certificates are refused, see revoked.h */
+    uint8_t nodes_resource; /* enum pool_resource: it decides nodes_wanted */
+    uint64_t uptime_ms;     /* grows while it runs and an instance sleeps, see fsm_cluster.c */
+    struct bytes revoked;   /* operators whose certificates are refused, see revoked.h */
     /* Where the search for rows without a number continues, see meta/state/fsm_number.c. */
     uint8_t numbering_table; /* enum meta_table; 0: done */
     uint64_t numbering_id;
@@ -221,6 +222,7 @@ struct meta_instance {
     bool is_full;               /* it stores more than that: its sends are refused */
     bool is_reserve_used;       /* so are its retries and dead letters: see meta/space.h */
     uint64_t full_bytes;        /* what it stored when it became full; 0: it is not full */
+    uint64_t purged_bytes;      /* while it is full: about so much deleted data is on disk */
     bool is_asleep;             /* scaled to zero: so are all its shards */
     uint64_t asleep_at_ms;      /* the cluster's uptime when it fell asleep last; 0: never */
     struct bytes sealed;        /* receipt_keys as stored, see meta/security/seal_row.h */
@@ -632,7 +634,9 @@ struct meta_renew {
     uint64_t time_ms; /* cluster time, since a leader has told it; 0: none has */
     uint64_t journal; /* storage: the last durable commit of its journal */
     struct meta_links links;
-    bool is_copy; /* for a voter that is not taken for the leader; the answer is not read */
+    bool is_copy;  /* for a voter that is not taken for the leader; the answer is not read */
+    bool has_uses; /* only compute nodes send them, from FORMAT_TENANTS on */
+    struct pool_uses uses;
 };
 
 struct meta_renew_result {

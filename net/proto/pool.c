@@ -53,6 +53,28 @@ bool pool_provisioner_parse(const char *name, enum pool_provisioner *out)
     return strcmp(name, provisioners[*out]) == 0;
 }
 
+/* ---- resources ------------------------------------------------------------------------------- */
+
+_Static_assert(POOL_LIMIT_FIRST + POOL_LIMIT_COUNT == POOL_RESOURCE_COUNT, "the limits come last");
+
+void pool_uses_set(
+    struct pool_uses *uses, enum pool_resource resource, uint64_t used, uint64_t limit)
+{
+    ASSERT(resource >= POOL_LIMIT_FIRST);
+    ASSERT(resource < POOL_RESOURCE_COUNT);
+    ASSERT(limit > 0);
+    uses->in_thousand[resource - POOL_LIMIT_FIRST] =
+        (uint16_t)(u64_min(used, limit) * POOL_USE_FULL / limit);
+}
+
+const char *pool_resource_name(enum pool_resource resource)
+{
+    static const char *const names[POOL_RESOURCE_COUNT] = { "node-tps", "cpu", "connection-limit",
+        "client-limit", "node-state-bytes", "request-bytes" };
+
+    return (unsigned)resource < ARRAY_COUNT(names) ? names[resource] : "unknown";
+}
+
 /* ---- history --------------------------------------------------------------------------------- */
 
 void pool_change_text(const struct capacity_change *change, char *out, size_t out_bytes)
@@ -69,6 +91,10 @@ void pool_change_text(const struct capacity_change *change, char *out, size_t ou
         return;
     case POOL_OUT_DEDICATED:
         (void)text_format(out, out_bytes, "scaled out: a dedicated instance needs its own nodes");
+        return;
+    case POOL_OUT_LIMIT:
+        (void)text_format(out, out_bytes, "scaled out: the nodes are close to their %s",
+            pool_resource_name((enum pool_resource)change->need));
         return;
     case POOL_IN:
         (void)text_format(out, out_bytes, "scaled in: %u node%s sufficed for a whole window",

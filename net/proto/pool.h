@@ -13,6 +13,31 @@
 enum pool_provisioner { POOL_NONE = 0, POOL_PROCESS, POOL_CONTAINER, POOL_KUBERNETES };
 #define POOL_APIS_FORMAT 9u /* it brought the last two */
 
+/* What decides the number of nodes. The numbers are stored, from FORMAT_TENANTS on. */
+enum pool_resource {
+    POOL_TPS,
+    POOL_CPU,
+    /* A compute node has a limit for each of the rest, and reports how much of it is in use. */
+    POOL_CONNECTIONS,
+    POOL_CLIENTS,
+    POOL_STATE_BYTES,
+    POOL_REQUEST_BYTES,
+    POOL_RESOURCE_COUNT
+};
+#define POOL_LIMIT_FIRST POOL_CONNECTIONS
+#define POOL_LIMIT_COUNT 4u
+#define POOL_USE_FULL    1000u
+
+/* A compute node's use of its limits, from POOL_LIMIT_FIRST on. */
+struct pool_uses {
+    uint16_t in_thousand[POOL_LIMIT_COUNT];
+};
+
+void pool_uses_set(
+    struct pool_uses *uses, enum pool_resource resource, uint64_t used, uint64_t limit);
+/* Returns "cpu", or the name of the setting that limits the resource. */
+const char *pool_resource_name(enum pool_resource resource);
+
 /* A set of ordinals. */
 struct pool_names {
     uint8_t bits[POOL_NODES_MAX / 8];
@@ -38,8 +63,9 @@ enum pool_reason {
     POOL_OUT_BOUNDED,   /* the traffic needs more than max-compute */
     POOL_OUT_DEDICATED, /* for a dedicated instance */
     POOL_IN,
-    POOL_SETTINGS, /* min-compute or max-compute has changed */
-    POOL_LATE,     /* `from` serve, `to` are wanted, and the others have had their time */
+    POOL_SETTINGS,  /* min-compute or max-compute has changed */
+    POOL_LATE,      /* `from` serve, `to` are wanted, and the others have had their time */
+    POOL_OUT_LIMIT, /* from FORMAT_TENANTS on; `need` is an enum pool_resource */
 };
 
 /* Why it changed, as a sentence. In an entry of this history `from` and `to` are nodes, `need` is

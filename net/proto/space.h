@@ -76,6 +76,14 @@ static inline uint64_t space_interval_ms(uint64_t segment_count)
     return 1000 + segment_count / 8;
 }
 
+#define SPACE_PURGED_TEXT_BYTES 224u
+
+/* Describes the purged and deleted bytes of a full instance, and what keeps them on disk. The text
+ * is a clause without a full stop. It does not reveal the size of a default limit, for which
+ * `max_storage_bytes` is 0. */
+void space_purged_text(uint64_t purged_bytes, uint64_t max_storage_bytes, uint64_t retention_ms,
+    char out[SPACE_PURGED_TEXT_BYTES]);
+
 void space_report_encode(struct writer *out, const struct space_report *report);
 /* *segment_count: of groups, all of which are well formed. */
 MUST_USE enum status space_report_decode(

@@ -3,6 +3,7 @@
 
 #include "base/config/config.h"
 #include "base/text.h"
+#include "net/proto/space.h"
 
 /* Describes what happens to the instance's threshold next. */
 static void outlook(const struct capacity *capacity, uint64_t now_ms, char *out, size_t out_bytes)
@@ -67,6 +68,7 @@ void throttled_refuse_full(struct request *request)
 {
     const struct view_instance *instance = request_instance(request);
     char limit[CONFIG_NUMBER_BYTES] = "half of the cluster's space";
+    char purged[SPACE_PURGED_TEXT_BYTES] = "";
 
     if (instance == NULL) {
         request_fail(request, STATUS_NOT_FOUND, ANSWER_SEND);
@@ -74,9 +76,12 @@ void throttled_refuse_full(struct request *request)
     }
     if (instance->max_storage_bytes != 0)
         config_format_size(instance->max_storage_bytes, limit);
+    if (*cluster_view_format(request->broker->view) >= FORMAT_TENANTS)
+        space_purged_text(
+            instance->purged_bytes, instance->max_storage_bytes, instance->retention_ms, purged);
     request_refuse_with(request, CODE_TOO_MANY_REQUESTS,
-        "storage limit: instance \"%s\" stores more than %s; nothing was stored, sends are taken "
-        "again when retention or deleting a topic has made space; `tidectl instance update "
+        "storage limit: instance \"%s\" stores more than %s; nothing was stored; %s%ssends "
+        "resume when retention or a deletion has made space; `tidectl instance update "
         "--max-storage` changes the limit",
-        instance->name, limit);
+        instance->name, limit, purged, purged[0] != 0 ? "; " : "");
 }

@@ -41,6 +41,11 @@ bool remoting_is_resolving(const struct remoting *remoting)
     return remoting_address_is_pending(remoting->address);
 }
 
+uint64_t remoting_count_clients(const struct remoting *remoting)
+{
+    return remoting_clients_count(remoting->clients);
+}
+
 bool remoting_drop_idle(struct remoting *remoting, const char *host)
 {
     return remoting_peer_drop_idle(remoting, host, NULL);

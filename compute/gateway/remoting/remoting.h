@@ -34,6 +34,7 @@ struct remoting;
 struct remoting *remoting_create(struct broker *broker, const struct reach *reach);
 /* Returns true until the first lookup of the advertised name has ended (remoting_address.h). */
 bool remoting_is_resolving(const struct remoting *remoting);
+uint64_t remoting_count_clients(const struct remoting *remoting);
 /* Takes over an open connection. `received` are its first bytes, after decryption. `closed` runs
  * when the connection is gone. */
 void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes received,

@@ -432,6 +432,11 @@ struct remoting_clients *remoting_clients_create(struct remoting *remoting)
     return clients;
 }
 
+uint64_t remoting_clients_count(const struct remoting_clients *clients)
+{
+    return clients->total.client_count;
+}
+
 void remoting_clients_stop(struct remoting_clients *clients)
 {
     classic_groups_stop(clients->groups);

@@ -11,6 +11,7 @@ struct remoting_clients *remoting_clients_create(struct remoting *remoting);
 void remoting_clients_stop(struct remoting_clients *clients);
 /* Precondition: no connection and no task is left. */
 void remoting_clients_destroy(struct remoting_clients *clients);
+uint64_t remoting_clients_count(const struct remoting_clients *clients);
 /* The connection has closed. Frees `peer->client`, which may be NULL. If this node has closed it,
  * the client is expected to come back, and stays a member of its groups. */
 void remoting_client_on_close(struct remoting_peer *peer, bool is_by_client);

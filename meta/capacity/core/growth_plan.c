@@ -13,6 +13,7 @@
 #define MARGIN_PARTS        4u /* Growth aims this part below the limit, and moves no less. */
 #define SKEW_MAX            3u /* A shard with so many times its expected load has a hot key. */
 #define INSTANCE_ALARMS_MAX 4u
+#define SPREAD_MS           150000u /* after a growth, until producers use the new queues */
 
 struct plan {
     const struct growth_facts *facts;
@@ -255,15 +256,20 @@ static void raise_alarms(struct plan *plan, struct growth_alarms *alarms)
 
     for (uint32_t t = 0; t < plan->facts->topic_count && alarms->count < end; t++) {
         const struct growth_topic *topic = &plan->facts->topics[t];
-        bool is_cause = false;
+        uint32_t worst = SHARDS_MAX;
+        uint64_t worst_load = plan->limit;
 
         spread_over(plan, topic, layout_of(plan, topic), &spread);
         for (uint32_t i = 0; i < plan->shard_count; i++) {
-            is_cause |= plan->is_over[i] && spread.loads[i] > 0 && plan->loads[i] > plan->limit;
+            if (plan->is_over[i] && spread.loads[i] > 0 && plan->loads[i] > worst_load) {
+                worst = i;
+                worst_load = plan->loads[i];
+            }
             plan->loads[i] -= spread.loads[i];
         }
-        if (is_cause && topic->hold != GROWTH_HOLD_NONE)
-            alarms->all[alarms->count++] = (struct growth_alarm){ topic->row.id, topic->hold };
+        if (worst < SHARDS_MAX && topic->hold != GROWTH_HOLD_NONE)
+            alarms->all[alarms->count++] =
+                (struct growth_alarm){ topic->row.id, topic->hold, worst };
     }
 }
 
@@ -336,6 +342,130 @@ static bool limit_by_bytes(struct plan *plan)
     return plan->limit != UINT64_MAX;
 }
 
+/* ---- shards that stay hot -------------------------------------------------------------------- */
+
+/* The topic that best explains a shard's measured load. */
+struct suspect {
+    const struct growth_topic *topic; /* NULL: no topic sends to the shard */
+    uint64_t load;                    /* the shard's expected load, if the explanation is right */
+    bool is_uneven;
+};
+
+/* Returns true if the shard carries over twice as much as another shard of the topic, or as each
+ * other shard if `is_alone`. */
+static bool stands_out(
+    const struct plan *plan, const struct spread *spread, uint32_t shard, bool is_alone)
+{
+    uint32_t other_count = 0, lower_count = 0;
+
+    for (uint32_t i = 0; i < plan->shard_count; i++) {
+        if (i == shard || spread->loads[i] == 0)
+            continue;
+        other_count++;
+        lower_count += plan->facts->shard_tps[i] < plan->facts->shard_tps[shard] / 2;
+    }
+    /* After a growth from one shard to two, the first one is alone for a while. */
+    return is_alone ? other_count > 1 && lower_count == other_count : lower_count > 0;
+}
+
+/* Nodes report rates by topic and by shard, but not by both. So a load far above the expected one
+ * is put down to the topic that would add the closest amount if all its traffic went there. */
+static struct suspect suspect_of(const struct plan *plan, uint32_t shard)
+{
+    uint64_t measured = plan->facts->shard_tps[shard] * UINT64_C(1000),
+             expected = plan->loads[shard];
+    struct suspect largest = { .load = expected }, closest = { .is_uneven = true };
+    uint64_t largest_load = 0, closest_error = UINT64_MAX;
+    struct spread spread;
+
+    for (uint32_t t = 0; t < plan->facts->topic_count; t++) {
+        const struct growth_topic *topic = &plan->facts->topics[t];
+
+        spread_over(plan, topic, layout_of(plan, topic), &spread);
+        if (spread.loads[shard] == 0)
+            continue;
+        if (spread.loads[shard] > largest_load) {
+            largest_load = spread.loads[shard];
+            largest.topic = topic;
+        }
+        uint64_t load = expected - spread.loads[shard] + sum_of(spread.loads, SHARDS_MAX);
+        uint64_t error = u64_max(load, measured) - u64_min(load, measured);
+        bool is_spreading = main_hold(plan, topic) == GROWTH_HOLD_NONE &&
+                            plan->facts->time_ms < topic->row.grown_ms + SPREAD_MS;
+        if (error < closest_error && stands_out(plan, &spread, shard, is_spreading)) {
+            closest_error = error;
+            closest.topic = topic;
+            closest.load = load;
+        }
+    }
+    return closest.topic != NULL && measured > expected + expected / 2 ? closest : largest;
+}
+
+/* Returns GROWTH_HOLD_NONE if a growth is about to relieve the shard. */
+static enum growth_hold hold_of_hot(
+    const struct plan *plan, const struct suspect *suspect, uint32_t shard)
+{
+    const struct growth_facts *facts = plan->facts;
+    enum growth_hold hold = main_hold(plan, suspect->topic);
+    struct layout_shards used;
+    uint32_t busy_count = 0;
+
+    if (suspect->is_uneven)
+        return GROWTH_HOLD_UNEVEN;
+    if (hold != GROWTH_HOLD_NONE)
+        return hold;
+    if (growth_can_open(&suspect->topic->row, &facts->instance) ||
+        facts->time_ms < suspect->topic->row.grown_ms + SPREAD_MS)
+        return GROWTH_HOLD_NONE;
+    layout_used_shards(layout_of(plan, suspect->topic), &used);
+    if (facts->cluster_shards == 0 || used.count >= plan->allowed_count)
+        return plan->allowed_count >= facts->max_shards && facts->cluster_shards > 0
+                   ? GROWTH_HOLD_MAX_SHARDS
+                   : GROWTH_HOLD_CLUSTER_SHARDS;
+    if (plan->loads[shard] <= plan->limit)
+        return facts->shard_tps[shard] > facts->node_tps ? GROWTH_HOLD_NONE : GROWTH_HOLD_COSTLY;
+    for (uint32_t i = 0; i < plan->shard_count; i++)
+        busy_count += plan->loads[i] > plan->limit / 2;
+    return u32_max(busy_count, used.count) >= facts->node_count ? GROWTH_HOLD_NODES
+                                                                : GROWTH_HOLD_NONE;
+}
+
+/* A topic has one alarm, and an uneven load is the more exact reason. The instance's alarms begin
+ * at `first`. */
+static void add_hot_alarm(struct growth_alarms *alarms, uint32_t first, struct growth_alarm alarm)
+{
+    for (struct growth_alarm *old = alarms->all + first; old < alarms->all + alarms->count; old++) {
+        if (old->topic.value != alarm.topic.value)
+            continue;
+        if (alarm.hold == GROWTH_HOLD_UNEVEN)
+            *old = alarm;
+        return;
+    }
+    if (alarms->count < u64_min(first + INSTANCE_ALARMS_MAX, GROWTH_ALARMS_MAX))
+        alarms->all[alarms->count++] = alarm;
+}
+
+/* The expected loads miss a hot key, and ask for no growth while nodes are missing. So this goes by
+ * the measured loads. A backlog ends by itself, and raises no alarm. */
+static void name_hot_shards(struct plan *plan, struct growth_alarms *alarms, uint32_t first)
+{
+    const struct growth_facts *facts = plan->facts;
+
+    weigh(plan, false);
+    plan->limit = (uint64_t)facts->node_tps * 1000 * GROWTH_HOT_PERCENT / 100;
+    for (uint32_t i = 0; i < plan->shard_count; i++) {
+        if (!facts->is_hot[i])
+            continue;
+        struct suspect suspect = suspect_of(plan, i);
+        bool is_backlog = suspect.load < u64_min(plan->limit, facts->shard_tps[i] * UINT64_C(750));
+        enum growth_hold hold =
+            suspect.topic == NULL || is_backlog ? GROWTH_HOLD_NONE : hold_of_hot(plan, &suspect, i);
+
+        if (hold != GROWTH_HOLD_NONE)
+            add_hot_alarm(alarms, first, (struct growth_alarm){ suspect.topic->row.id, hold, i });
+    }
+}
+
 uint32_t growth_plan(const struct growth_facts *facts,
     void (*grow)(const struct growth_step *step, void *context), void *context,
     struct growth_alarms *alarms)
@@ -345,6 +475,7 @@ uint32_t growth_plan(const struct growth_facts *facts,
     };
     uint64_t left_count =
         facts->cluster_shards - u64_min(facts->other_shard_count, facts->cluster_shards);
+    uint32_t first_alarm = alarms->count;
 
     ASSERT(facts->max_shards <= SHARDS_MAX);
     ASSERT(plan.shard_count <= SHARDS_MAX);
@@ -363,5 +494,7 @@ uint32_t growth_plan(const struct growth_facts *facts,
     bool has_news = limit_by_rate(&plan) && relieve(&plan, alarms);
     if (plan.step_count == 0 && limit_by_bytes(&plan))
         (void)relieve(&plan, has_news ? &(struct growth_alarms){ .count = 0 } : alarms);
+    if (plan.step_count == 0 && memchr(facts->is_hot, true, plan.shard_count) != NULL)
+        name_hot_shards(&plan, alarms, first_alarm);
     return plan.shard_count;
 }

@@ -42,6 +42,7 @@ struct growth_facts {
     uint32_t topic_count;
     uint32_t shard_tps[SHARDS_PER_INSTANCE_MAX]; /* measured */
     bool is_outgrown[SHARDS_PER_INSTANCE_MAX];   /* see struct forecast_alarm */
+    bool is_hot[SHARDS_PER_INSTANCE_MAX];        /* it has needed more than a node for a while */
     uint32_t node_tps;
     uint32_t node_count;                 /* that the instance could have */
     uint32_t max_shards, cluster_shards; /* the settings */

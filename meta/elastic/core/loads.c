@@ -5,12 +5,14 @@
 #include "meta/elastic/core/loads.h"
 
 #include "base/hash.h"
+#include "meta/elastic/core/lasting.h"
 
 #define SECONDS 10u
 
 struct loads_entry {
     struct quota_load load; /* of the second that is being reported */
     uint64_t sum;           /* SECONDS times the mean */
+    struct lasting heat;
     UT_hash_handle hh;
 };
 
@@ -70,6 +72,7 @@ uint64_t loads_second(struct loads *loads)
             entry->sum = (uint64_t)entry->load.tps * SECONDS;
         else
             entry->sum += entry->load.tps - (entry->sum + SECONDS - 1) / SECONDS;
+        lasting_second(&entry->heat, loads->hot_tps != 0 && entry->load.tps > loads->hot_tps);
         entry->load.tps = 0;
         sum += entry->sum / SECONDS;
         if (entry->sum == 0)
@@ -93,4 +96,11 @@ uint32_t loads_of(const struct loads *loads, struct shard_id shard)
     const struct loads_entry *entry = find(loads, shard);
 
     return entry == NULL ? 0 : (uint32_t)u64_min(entry->sum / SECONDS, UINT32_MAX);
+}
+
+bool loads_is_hot(const struct loads *loads, struct shard_id shard)
+{
+    const struct loads_entry *entry = find(loads, shard);
+
+    return entry != NULL && lasting_is_on(&entry->heat);
 }

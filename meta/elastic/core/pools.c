@@ -3,6 +3,9 @@
 
 #include "base/assert.h"
 
+/* Nodes that a provisioner is starting get this long, so an ordinary scale-out is no shortage. */
+#define STARTING_SECONDS 30u
+
 static uint32_t at_most(uint64_t value, uint32_t most)
 {
     return (uint32_t)u64_min(value, most);
@@ -64,6 +67,9 @@ void pools_second_begin(struct pools *pools)
         struct pool *pool = &pools->all[i];
 
         pool->held_tps = pool->wanted_tps = pool->extra_tps = pool->shard_count = 0;
+        pool->traffic_tps = pool->busiest_tps = pool->busiest.value = pool->use_count = 0;
+        pool->is_stopped = false;
+        memset(pool->use_sums, 0, sizeof(pool->use_sums));
     }
 }
 
@@ -79,26 +85,93 @@ void pools_second_add(struct pools *pools, const struct pools_demand *demand)
     pool->wanted_tps += wanted_tps;
     pool->extra_tps += u64_max(u64_min(demand->scaled_tps, most), wanted_tps) - wanted_tps;
     pool->shard_count += demand->shard_count;
+    pool->traffic_tps += demand->is_stopped
+                             ? demand->wanted_tps
+                             : u64_min(u64_max(demand->traffic_tps, demand->scaled_tps), most);
+    pool->is_stopped |= demand->is_stopped;
+    if (demand->traffic_tps > pool->busiest_tps) {
+        pool->busiest_tps = demand->traffic_tps;
+        pool->busiest = demand->instance;
+    }
 }
 
-/* No more than it has shards: a demand is bounded by its own. */
-static uint32_t need_of(const struct pools *pools, const struct pool *pool)
+void pools_second_add_node(struct pools *pools, uint64_t dedicated_to, const struct pool_uses *uses)
+{
+    struct pool *pool = find(pools, dedicated_to);
+
+    if (pool == NULL) /* The node is about to return to the shared pool. */
+        pool = &pools->all[0];
+    pool->use_count++;
+    for (uint32_t i = 0; i < POOL_LIMIT_COUNT; i++)
+        pool->use_sums[i] += at_most(uses->in_thousand[i], POOL_USE_FULL);
+}
+
+struct need {
+    uint32_t count;
+    enum pool_resource resource;
+};
+
+/* The limits keep up to `kept_count` nodes, even if they would not ask for so many. A node without
+ * a shard is in no route, so it would take neither state nor clients. */
+static struct need need_of(
+    const struct pools *pools, const struct pool *pool, uint64_t tps, uint32_t kept_count)
 {
     uint32_t node_tps = pools->rules.node_tps;
     uint32_t least = pool->instance == 0 ? pools->rules.min_count : pool->shard_count > 0;
+    struct need need = { u32_max(at_most((tps + node_tps - 1) / node_tps, INT32_MAX), least),
+        pool->extra_tps > 0 ? POOL_CPU : POOL_TPS };
 
-    /* One above the bound says that it bites. */
-    return u32_max(at_most((pool->wanted_tps + pool->extra_tps + node_tps - 1) / node_tps,
-                       pools->rules.max_count + 1),
-        least);
+    for (uint32_t i = 0; i < POOL_LIMIT_COUNT; i++) {
+        const struct headroom *headroom = &pool->headrooms[i];
+        uint32_t count = at_most(pool->shard_count,
+            u32_max(headroom_need(headroom), at_most(headroom_keep(headroom), kept_count)));
+
+        if (count > least && count >= need.count)
+            need = (struct need){ count, (enum pool_resource)(POOL_LIMIT_FIRST + i) };
+    }
+    return need;
+}
+
+static enum shortage_cause cause_of(const struct pools *pools)
+{
+    if (!pools->rules.is_provisioned)
+        return SHORTAGE_NO_PROVISIONER;
+    if (pools->serving >= pools->rules.max_count)
+        return SHORTAGE_MAX_COMPUTE;
+    return pools->serving < pools->wanted ? SHORTAGE_NOT_STARTED : SHORTAGE_NONE;
+}
+
+/* A threshold counts only if it was promised nodes of its own, or keeps another one from rising. */
+static void look_for_shortage(const struct pools *pools, struct pool *pool)
+{
+    bool is_shared = pool->instance == 0;
+    uint64_t held_tps = is_shared && !pool->is_stopped ? 0 : pool->wanted_tps + pool->extra_tps;
+    struct need need = need_of(pools, pool, u64_max(pool->traffic_tps, held_tps), 0);
+    enum shortage_cause cause = cause_of(pools);
+    /* The last shared node may be cordoned, and still serve. If it is down, health says that. */
+    bool lacks = cause != SHORTAGE_NONE && need.count > u32_max(pool->serving, is_shared);
+
+    /* Nodes are arriving, so the scale-out makes progress. */
+    if (pool->serving > pool->shortage.serving_count && !lasting_is_on(&pool->lack))
+        pool->lack.seconds /= 2;
+    lasting_second(&pool->lack, lacks);
+    if (lacks)
+        pool->shortage = (struct shortage){ { pool->instance }, cause, need.resource, need.count,
+            pool->serving, pool->busiest };
 }
 
 static void follow(const struct pools *pools, struct pool *pool, uint64_t now_ms)
 {
-    uint32_t need = need_of(pools, pool);
+    for (uint32_t i = 0; i < POOL_LIMIT_COUNT; i++)
+        headroom_second(&pool->headrooms[i], pool->use_sums[i], pool->use_count);
+    look_for_shortage(pools, pool);
+    struct need now = need_of(pools, pool, pool->wanted_tps + pool->extra_tps, pool->wanted);
+    /* One above the bound says that it bites. */
+    uint32_t need = at_most(now.count, pools->rules.max_count + 1);
 
     if (need >= pool->wanted) {
         pool->wanted = need;
+        pool->resource = now.resource;
         pool->lower_since_ms = 0;
         return;
     }
@@ -113,6 +186,7 @@ static void follow(const struct pools *pools, struct pool *pool, uint64_t now_ms
     if (now_ms - pool->lower_since_ms < pools->rules.window_ms)
         return;
     pool->wanted = pool->lower;
+    pool->resource = now.resource;
     pool->lower = need;
     pool->lower_since_ms = need < pool->wanted ? now_ms : 0;
 }
@@ -130,7 +204,10 @@ void pools_second_end(struct pools *pools, uint64_t now_ms)
             at_most(u32_max(wanted_sum(pools, 1), dedicated) - dedicated, shared->wanted);
     pools->has_second = true;
     follow(pools, shared, now_ms);
+    pools->resource = POOL_TPS;
     for (uint32_t i = 0; i < pools->count; i++) {
+        if (pools->resource == POOL_TPS)
+            pools->resource = pools->all[i].resource;
         tps += pools->all[i].wanted_tps;
         if (pools->all[i].wanted > 0)
             pools->all[kept++] = pools->all[i];
@@ -141,10 +218,28 @@ void pools_second_end(struct pools *pools, uint64_t now_ms)
     if (wanted < pools->wanted)
         pools->reason = POOL_IN;
     else if (wanted > pools->wanted)
-        pools->reason = wanted_sum(pools, 1) > dedicated ? POOL_OUT_DEDICATED
-                        : wanted_sum(pools, 0) > wanted  ? POOL_OUT_BOUNDED
-                                                         : POOL_OUT;
+        pools->reason = wanted_sum(pools, 1) > dedicated      ? POOL_OUT_DEDICATED
+                        : pools->resource >= POOL_LIMIT_FIRST ? POOL_OUT_LIMIT
+                        : wanted_sum(pools, 0) > wanted       ? POOL_OUT_BOUNDED
+                                                              : POOL_OUT;
     pools->wanted = wanted;
+}
+
+void pools_shortages(const struct pools *pools, struct shortages *out)
+{
+    out->count = out->missing_count = 0;
+    for (uint32_t i = 0; i < pools->count; i++) {
+        const struct pool *pool = &pools->all[i];
+        const struct shortage *shortage = &pool->shortage;
+
+        if (!lasting_is_on(&pool->lack) || pool->serving >= shortage->needed_count ||
+            (shortage->cause == SHORTAGE_NOT_STARTED && pool->lack.seconds < STARTING_SECONDS))
+            continue;
+        ASSERT(shortage->needed_count > shortage->serving_count);
+        out->missing_count += at_most(shortage->needed_count - pool->serving, POOL_NODES_MAX);
+        if (out->count < SHORTAGES_MAX)
+            out->all[out->count++] = *shortage;
+    }
 }
 
 /* ---- nodes ----------------------------------------------------------------------------------- */

@@ -6,6 +6,9 @@
  * window. */
 #pragma once
 
+#include "meta/capacity/core/shortage.h"
+#include "meta/elastic/core/headroom.h"
+#include "meta/elastic/core/lasting.h"
 #include "net/proto/ids.h"
 #include "net/proto/pool.h"
 
@@ -39,6 +42,11 @@ struct pools_demand {
     bool has_slept; /* it may be awake for a moment only: its own node comes with its traffic */
     /* Its traffic, scaled up by as much as nodes saturate below node_tps; 0: they do not. */
     uint64_t scaled_tps;
+    /* What its clients ask for in this second. A threshold stays high long after a burst, so only
+     * this figure says whether nodes are missing. */
+    uint64_t traffic_tps;
+    bool is_stopped; /* its clients are throttled, because a scale-out waits */
+    struct instance_id instance;
 };
 
 struct pool {
@@ -50,17 +58,27 @@ struct pool {
     uint64_t lower_since_ms;
     uint32_t given;   /* of the nodes that there can be */
     uint32_t serving; /* as last shown */
+
+    enum pool_resource resource;                    /* it decides `wanted` */
+    uint32_t use_sums[POOL_LIMIT_COUNT], use_count; /* of the nodes in this second */
+    struct headroom headrooms[POOL_LIMIT_COUNT];
+    uint64_t traffic_tps, busiest_tps;
+    struct instance_id busiest;
+    bool is_stopped;
+    struct lasting lack;
+    struct shortage shortage; /* of the last second in which nodes were missing */
 };
 
 struct pools {
     /* out */
     struct pools_rules rules;
-    uint32_t wanted;           /* nodes in all, within the bounds */
-    uint32_t serving;          /* as last shown */
-    struct pool_names desired; /* should run */
-    bool is_late;              /* some of them have had their time */
-    uint8_t reason;            /* enum pool_reason: why `wanted` changed last */
-    uint32_t tps;              /* of the last second */
+    uint32_t wanted;             /* nodes in all, within the bounds */
+    uint32_t serving;            /* as last shown */
+    struct pool_names desired;   /* should run */
+    bool is_late;                /* some of them have had their time */
+    uint8_t reason;              /* enum pool_reason: why `wanted` changed last */
+    uint32_t tps;                /* of the last second */
+    enum pool_resource resource; /* it decides `wanted` */
 
     /* private */
     struct pool all[POOL_NODES_MAX]; /* the first is the shared one */
@@ -76,13 +94,18 @@ struct pools {
 void pools_init(struct pools *pools, const struct pools_rules *rules, uint32_t wanted,
     const struct pools_node *nodes, uint32_t node_count);
 
-/* A second: begin, each instance that is awake, end. */
+/* A second: begin, each instance that is awake, each node that serves, end. */
 void pools_second_begin(struct pools *pools);
 void pools_second_add(struct pools *pools, const struct pools_demand *demand);
+void pools_second_add_node(
+    struct pools *pools, uint64_t dedicated_to, const struct pool_uses *uses);
 void pools_second_end(struct pools *pools, uint64_t now_ms);
 
 /* Changes the nodes to what they should be, and names those that should run. `now_ms` is not 0. */
 void pools_plan(struct pools *pools, struct pools_node *nodes, uint32_t count, uint64_t now_ms);
+
+/* Lists the pools whose load has needed more nodes than they have for a while. */
+void pools_shortages(const struct pools *pools, struct shortages *out);
 
 /* What the shared nodes that serve carry beyond what instances hold. */
 uint64_t pools_spare_tps(const struct pools *pools);

@@ -1,5 +1,6 @@
 /* See health.h. Here are the findings for any node, for compute and shards, time and versions. */
 #include "meta/health/core/health_private.h"
+#include "net/proto/space.h"
 
 #define EXPIRES_SECONDS (7u * 86400u) /* as the nodes' own warning */
 #define CLOCK_APART_MS  5000u
@@ -140,6 +141,8 @@ static void judge_compute(struct health_judge *judge)
             pool_provisioner_name((enum pool_provisioner)facts->cluster.provisioner));
         COMMAND(judge, "tidectl compute list");
     }
+    for (uint32_t i = 0; i < facts->shortages.count && judge->census.compute_count > 0; i++)
+        health_judge_shortage(judge, &facts->shortages.all[i]);
     if (judge->census.compute_count > 0)
         return;
     FIND(judge, HEALTH_NO_COMPUTE, BYTES_NONE,
@@ -238,15 +241,25 @@ static void judge_lost_blocks(struct health_judge *judge, const struct health_sh
 
 static void judge_instance(struct health_judge *judge, const struct meta_instance *instance)
 {
+    char purged[SPACE_PURGED_TEXT_BYTES] = "";
+
     if (!instance->is_full)
         return;
+    if (judge->facts->cluster.format >= FORMAT_TENANTS)
+        space_purged_text(
+            instance->purged_bytes, instance->max_storage_bytes, instance->retention_ms, purged);
     FIND(judge, HEALTH_INSTANCE_FULL, instance->name,
-        "This instance has reached its storage limit, so its sends are refused.%s",
+        "This instance has reached its storage limit, so its sends are refused%s%s.%s",
+        purged[0] != 0 ? "; " : "", purged,
         instance->is_reserve_used ? " Its reserve for retries and dead letters is used up too, so "
                                     "failed messages hold up its consumers."
                                   : "");
     ADVISE(judge,
-        "Raise --max-storage, or shorten --retention. A shorter retention deletes older messages.");
+        "Raise --max-storage, or shorten --retention. A shorter retention deletes older "
+        "messages.%s",
+        instance->purged_bytes == 0 ? ""
+                                    : " To free the purged bytes, also purge the older messages of "
+                                      "the instance's other topics.");
     if (instance->max_storage_bytes == 0)
         COMMAND(judge, "tidectl instance show %.*s", TEXT(instance->name));
     else

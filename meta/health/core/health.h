@@ -7,6 +7,7 @@
 
 #include "meta/capacity/core/forecast.h"
 #include "meta/capacity/core/growth_alarm.h"
+#include "meta/capacity/core/shortage.h"
 #include "net/proto/loss.h"
 #include "net/proto/bucket.h"
 #include "net/proto/meta_rpc.h"
@@ -152,6 +153,7 @@ struct health_held {
     const struct meta_instance *instance;
     const struct meta_topic *topic;
     enum growth_hold hold;
+    uint32_t shard_number; /* or GROWTH_SHARD_UNKNOWN */
 };
 
 struct health_facts {
@@ -183,6 +185,7 @@ struct health_facts {
     uint32_t alarm_count;
     struct health_held held[GROWTH_ALARMS_MAX];
     uint32_t held_count;
+    struct shortages shortages;
     uint64_t time_ms;      /* cluster time; 0: it is not known */
     int64_t time_apart_ms; /* how much later than cluster time it is by the clocks */
     bool is_provisioner_late;

@@ -50,5 +50,6 @@ void health_judge_groups(struct health_judge *judge);
 void health_judge_mirror(struct health_judge *judge, const struct health_mirror *mirror);
 void health_judge_forecast(struct health_judge *judge, const struct forecast_alarm *alarm);
 void health_judge_growth(struct health_judge *judge, const struct health_held *held);
+void health_judge_shortage(struct health_judge *judge, const struct shortage *shortage);
 void health_judge_spares(struct health_judge *judge);
 void health_judge_one_way(struct health_judge *judge, const struct health_node *node);

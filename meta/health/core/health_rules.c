@@ -86,6 +86,8 @@ void health_node_read(const struct probe *probe, struct health_node *node)
         gauge(probe, "tidemq_compute_expiring_subscriptions_count") != 0;
     node->detects[HEALTH_LOSING] = gauge(probe, "tidemq_compute_losing_subscriptions_count") != 0;
     node->detects[HEALTH_PARKED] = gauge(probe, "tidemq_compute_transactions_parked_count") != 0;
+    node->detects[HEALTH_TOO_FEW_NODES] = gauge(probe, "tidemq_meta_compute_missing") != 0;
+    node->detects[HEALTH_SHARD_OVERLOADED] = gauge(probe, "tidemq_meta_topics_overloaded") != 0;
 }
 
 const struct health_node *health_node_of(const struct health_facts *facts, struct uuid uuid)

@@ -167,7 +167,7 @@ struct shard_names {
     char list[NAMES_BYTES];
 };
 
-struct shortage {
+struct repair_need {
     uint64_t short_count;      /* with a replica that is not there, and one that is */
     uint64_t copying_count;    /* of these */
     uint64_t blocked_count;    /* one that will not come back is missing, and no node can take it */
@@ -211,7 +211,7 @@ static bool has_taker(const struct health_facts *facts, const struct meta_segmen
 }
 
 static void shortage_add(
-    const struct health_facts *facts, const struct meta_segment *segment, struct shortage *out)
+    const struct health_facts *facts, const struct meta_segment *segment, struct repair_need *out)
 {
     const struct health_node *lost = NULL;
     uint32_t there_count = 0;
@@ -247,7 +247,7 @@ static void shortage_add(
         name_shard(facts, segment->id.shard, &out->blocked_shards);
 }
 
-static void judge_unreadable(struct health_judge *judge, const struct shortage *shortage)
+static void judge_unreadable(struct health_judge *judge, const struct repair_need *shortage)
 {
     FIND(judge, HEALTH_UNREADABLE, BYTES_NONE,
         "Some segments (%llu) have no available replica, so they cannot be read.",
@@ -274,7 +274,7 @@ static void judge_unreadable(struct health_judge *judge, const struct shortage *
 static void judge_copies(struct health_judge *judge)
 {
     const struct health_facts *facts = judge->facts;
-    struct shortage shortage = { 0 };
+    struct repair_need shortage = { 0 };
 
     for (uint32_t i = 0; i < facts->segment_count; i++)
         shortage_add(facts, &facts->segments[i], &shortage);

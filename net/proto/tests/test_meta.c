@@ -337,6 +337,8 @@ Test(meta, small_messages_come_back_and_cuts_are_refused)
         .format = 2,
         .time_ms = 5,
         .wall_ms = 16,
+        .has_uses = true,
+        .uses = { { 1, 2, 3, 1000 } },
         .links = { .is_known = true, .peer_cut_count = 2, .cut_peer_ids = { 4, 70000 } } };
     const size_t links_bytes = 9 + sizeof(renew.links.cut_peer_ids);
     struct meta_renew_result result = { 12, 13, true, true };
@@ -371,6 +373,7 @@ Test(meta, small_messages_come_back_and_cuts_are_refused)
     cr_assert_eq(reader_left(&in), 0);
     cr_assert_eq(renew.node.incarnation, 7);
     cr_assert_eq(renew.cpu_in_thousand, 11);
+    cr_assert_eq(renew.uses.in_thousand[3], 1000);
     cr_assert(result.is_known);
     cr_assert(result.is_excluded);
     cr_assert_eq(renew.links.cut_peer_ids[1], 70000);
@@ -381,7 +384,13 @@ Test(meta, small_messages_come_back_and_cuts_are_refused)
     cr_assert_eq(request.history, 15);
     for (size_t cut = 0; cut < renew_bytes; cut++) {
         in.rest = bytes_make(bytes, cut);
-        size_t older = renew_bytes - links_bytes;
+        size_t without_uses = renew_bytes - 1 - sizeof(renew.uses);
+        size_t older = without_uses - links_bytes;
+        if (cut == without_uses) {
+            cr_assert_eq(meta_renew_decode(&in, &renew), STATUS_OK);
+            cr_assert(renew.links.is_known && !renew.has_uses);
+            continue;
+        }
         if (cut == older - 20 || cut == older - 16 || cut == older - 8 || cut == older) {
             cr_assert_eq(meta_renew_decode(&in, &renew), STATUS_OK, "as an earlier version has it");
             cr_assert_eq(renew.format == 0, cut == older - 20);

@@ -198,8 +198,8 @@ static void read_held_topics(
             row == NULL ? NULL : admin_view_instance(&meta->view, row->topic.instance);
 
         if (instance != NULL)
-            facts->held[facts->held_count++] =
-                (struct health_held){ instance, &row->topic, alarms.all[i].hold };
+            facts->held[facts->held_count++] = (struct health_held){ instance, &row->topic,
+                alarms.all[i].hold, alarms.all[i].shard_number };
     }
 }
 
@@ -233,6 +233,8 @@ static bool ask_node(struct admin_meta *meta, struct health_node *node, struct h
         facts->alarm_count = forecast_read_alarms(&probe, facts->alarms);
     if (node->row.role == META_ROLE_META && facts->held_count == 0)
         read_held_topics(meta, &probe, facts);
+    if (node->row.role == META_ROLE_META && facts->shortages.count == 0)
+        shortages_read(&probe, &facts->shortages);
     facts->is_provisioner_late |= probe_gauge(&probe, "tidemq_meta_compute_late", "", 0) != 0;
     facts->is_restoring |= probe_gauge(&probe, "tidemq_meta_restoring", "", 0) != 0;
     return !node->detects[HEALTH_SHARD_CLOSED] && !node->detects[HEALTH_SHARD_STALLED];

@@ -301,6 +301,20 @@ groups:
         annotations:
           summary: "The provisioner has not started the compute nodes that the autoscaler requested."
           runbook: docs/operating/runbooks/nodes.md#the-provisioner-does-not-start-nodes
+      - alert: TideMQComputeNodesMissing
+        expr: max by (cluster) (tidemq_meta_compute_missing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compute nodes that the load needs and the cluster lacks: {{ $value }}."
+          runbook: docs/operating/runbooks/nodes.md#compute-nodes-are-missing
+      - alert: TideMQShardOverloaded
+        expr: max by (cluster) (tidemq_meta_topics_overloaded) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Topics whose load scaling cannot relieve: {{ $value }}. Run `tidectl cluster health`."
+          runbook: docs/operating/runbooks/messages.md#a-shard-is-overloaded
   - name: tidemq-nodes
     rules:
       - alert: TideMQNodeNotScraped

@@ -270,6 +270,20 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQProvisionerFails"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQProvisionerFails",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: ComputeNodesMissing
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_compute_missing{cluster="c",instance="a"}', values: 0x30 2x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQComputeNodesMissing"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQComputeNodesMissing",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: ShardOverloaded
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_topics_overloaded{cluster="c",instance="a"}', values: 0x30 2x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQShardOverloaded"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQShardOverloaded",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: NodeNotScraped
     interval: 1m
     input_series:

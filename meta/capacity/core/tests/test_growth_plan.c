@@ -194,3 +194,61 @@ Test(growth_plan, grows_for_bytes_once_an_hour_but_not_for_a_hot_key)
     cr_expect_eq(settle(), 16);
     cr_expect_eq(topics[0].row.queue_count, 8);
 }
+
+/* Sets the measured loads. A shard above node-tps has been there for a while. */
+static void measure(uint32_t first_tps, uint32_t third_tps, uint32_t other_tps)
+{
+    for (uint32_t i = 0; i < facts.instance.shard_count; i++) {
+        facts.shard_tps[i] = i == 0 ? first_tps : i == 2 ? third_tps : other_tps;
+        facts.is_hot[i] = facts.shard_tps[i] > facts.node_tps;
+    }
+}
+
+Test(growth_plan, names_the_topic_of_a_hot_key_and_not_the_largest)
+{
+    add(TOPIC_RATE_CLASSIC, 44000);
+    add(TOPIC_RATE_PINNED, 22000);
+    add(TOPIC_RATE_PINNED, 400);
+    measure(11100, 33100, 11100);
+    cr_expect_eq(plan(), 4);
+    expect_alarm(1, GROWTH_HOLD_UNEVEN);
+    cr_expect_eq(alarms.all[0].shard_number, 2);
+}
+
+Test(growth_plan, names_a_hot_shard_although_nodes_are_missing)
+{
+    facts.node_count = 1;
+    add(TOPIC_RATE_FREE, 200000);
+    measure(50000, 50000, 50000);
+    cr_expect_eq(plan(), 4);
+    expect_alarm(0, GROWTH_HOLD_NODES);
+    facts.cluster_shards = 0;
+    plan();
+    expect_alarm(0, GROWTH_HOLD_CLUSTER_SHARDS);
+    topics[0].row.queue_count = 1;
+    measure(200000, 0, 0);
+    plan();
+    expect_alarm(0, GROWTH_HOLD_BAR);
+}
+
+Test(growth_plan, names_a_shard_that_saturates_its_node)
+{
+    add(TOPIC_RATE_FREE, 4000);
+    measure(1000, 1000, 1000);
+    facts.is_hot[1] = true;
+    plan();
+    expect_alarm(0, GROWTH_HOLD_COSTLY);
+}
+
+Test(growth_plan, a_backlog_or_a_growth_in_progress_raises_no_alarm)
+{
+    growth_topic_add_group(add(TOPIC_RATE_CLASSIC, 1000), 500000000);
+    measure(90000, 30000, 0);
+    cr_expect(plan() == 4 && alarms.count == 0);
+    add(TOPIC_RATE_FREE, 120000);
+    measure(30000, 30000, 30000);
+    cr_expect(plan() == 8 && alarms.count == 0);
+    cr_expect(plan() == 8 && alarms.count == 0, "the new queues are not open yet");
+    topics[1].row.open_queue_count = 0;
+    cr_expect(plan() == 8 && alarms.count == 0, "producers have not found them yet");
+}

@@ -30,3 +30,22 @@ Test(loads, means_and_leaps)
     cr_assert_eq(mem.used_bytes, 0);
     mem_deinit(&mem);
 }
+
+Test(loads, only_a_lasting_load_is_hot)
+{
+    const struct shard_id shard = { 7 };
+    struct mem mem;
+    struct loads loads;
+
+    mem_init(&mem, 0);
+    loads_init(&loads, &mem);
+    loads.hot_tps = 100;
+    for (unsigned second = 0; second < 100; second++) {
+        uint32_t tps = second < 10 ? 100000 : second >= 60 && second < 90 ? 101 : 100;
+
+        loads_add(&loads, &(struct quota_load){ shard, tps });
+        (void)loads_second(&loads);
+        cr_expect_eq(loads_is_hot(&loads, shard), second >= 79 && second < 94, "%u", second);
+    }
+    loads_clear(&loads);
+}

@@ -41,7 +41,7 @@ static void foresee(enum forecast_kind kind, uint64_t id)
 static void hold(enum growth_hold why, uint8_t type, uint8_t growth)
 {
     static struct meta_topic topic;
-    struct growth_alarms alarms = { .all = { { { 7 }, why } }, .count = 1 };
+    struct growth_alarms alarms = { .all = { { { 7 }, why, 3 } }, .count = 1 };
     uint8_t bytes[256];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
@@ -52,8 +52,22 @@ static void hold(enum growth_hold why, uint8_t type, uint8_t growth)
     topic = (struct meta_topic){
         .name = BYTES_LITERAL("t"), .type = type, .queue_count = 8, .growth = growth
     };
-    facts.held[0] = (struct health_held){ &shop, &topic, alarms.all[0].hold };
+    facts.held[0] =
+        (struct health_held){ &shop, &topic, alarms.all[0].hold, alarms.all[0].shard_number };
     facts.held_count = alarms.count;
+}
+
+/* The pool of `instance` has one node, and needs four. */
+static void lack_nodes(enum shortage_cause cause, uint64_t instance)
+{
+    const struct shortages shortages = { .count = 1,
+        .all = { { { instance }, cause, POOL_CONNECTIONS, 4, 1, { 9 } } } };
+    uint8_t bytes[512];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    shop.id.value = 9;
+    shortages_put(&shortages, &out);
+    shortages_read(&(struct probe){ .gauges = writer_slice(&out) }, &facts.shortages);
 }
 
 static void make_well(void)
@@ -281,6 +295,24 @@ static struct health_loss loss;
     X(late_consent, hold(GROWTH_HOLD_CONSENT, META_TOPIC_NORMAL, META_GROWTH_AUTO), "", "")        \
     X(at_max_shards, hold(GROWTH_HOLD_MAX_SHARDS, META_TOPIC_NORMAL, META_GROWTH_AUTO),            \
         "topic.cannot_grow:shop", "$ tidectl topic show 't' --instance shop")                      \
+    X(no_node_to_grow, hold(GROWTH_HOLD_NODES, META_TOPIC_NORMAL, META_GROWTH_AUTO),               \
+        "topic.cannot_grow:shop", "$ tidectl compute capacity")                                    \
+    X(hot_key, hold(GROWTH_HOLD_UNEVEN, META_TOPIC_FIFO, META_GROWTH_FIXED),                       \
+        "shard.overloaded:shop", "$ tidectl topic show 't' --instance shop")                       \
+    X(costly, hold(GROWTH_HOLD_COSTLY, META_TOPIC_NORMAL, META_GROWTH_AUTO),                       \
+        "shard.overloaded:shop", "$ tidectl topic show 't' --instance shop")                       \
+    X(no_provisioner, lack_nodes(SHORTAGE_NO_PROVISIONER, 0), "compute.too_few",                   \
+        "$ tidectl token create --role compute")                                                   \
+    X(at_max_compute, lack_nodes(SHORTAGE_MAX_COMPUTE, 0), "compute.too_few",                      \
+        "$ tidectl compute capacity")                                                              \
+    X(not_started, lack_nodes(SHORTAGE_NOT_STARTED, 0), "compute.too_few",                         \
+        "$ tidectl compute capacity")                                                              \
+    X(late, (lack_nodes(SHORTAGE_NOT_STARTED, 0), facts.is_provisioner_late = true),               \
+        "compute.provisioner_fails", "$ tidectl compute list")                                     \
+    X(no_own_node, lack_nodes(SHORTAGE_MAX_COMPUTE, 9), "compute.too_few:shop",                    \
+        "$ tidectl compute capacity")                                                              \
+    X(deleted_dedicated, lack_nodes(SHORTAGE_MAX_COMPUTE, 8), "", "")                              \
+    X(later_cause, lack_nodes((enum shortage_cause)(SHORTAGE_NOT_STARTED + 1), 0), "", "")         \
     X(bucket_works, UPLOAD(.left_seconds = 5, .waiting_bytes = 100, .segment_count = 60), "", "")  \
     X(bucket_fails, UPLOAD(.failing_seconds = 1, .waiting_bytes = 101), "bucket.failing:s2",       \
         "$ tidectl bucket status")                                                                 \
@@ -463,6 +495,45 @@ Test(health, a_finding_names_further_things_with_their_instance)
     cr_expect_str_eq(about(&finding), "shard(eu-shop-s12,eu-shop)");
     finding.about.named[0] = 0;
     cr_expect_str_eq(about(&finding), "cluster(,)");
+}
+
+static void expect_problem(const char *part)
+{
+    health_judge(&facts, &report);
+    cr_expect(strstr(report.findings[0].problem, part) != NULL, "%s", report.findings[0].problem);
+}
+
+Test(health, a_ceiling_is_named_with_its_topic_shard_and_cause)
+{
+    make_well();
+    hold(GROWTH_HOLD_UNEVEN, META_TOPIC_FIFO, META_GROWTH_FIXED);
+    expect_problem(
+        "Shard shop-s3 has more load than one compute node carries, mainly from topic t");
+    hold(GROWTH_HOLD_BAR, META_TOPIC_FIFO, META_GROWTH_FIXED);
+    expect_problem("too much for shard shop-s3. It cannot grow by itself, because its type");
+    facts.held[0].shard_number = GROWTH_SHARD_UNKNOWN;
+    expect_problem("for its traffic. It cannot");
+    lack_nodes(SHORTAGE_MAX_COMPUTE, 0);
+    expect_problem("needs 4 (decided by connection-limit) and has 1, because max-compute");
+    cr_expect_str_eq(about(&report.findings[0]), "instance(shop,shop)");
+}
+
+Test(health, a_full_instance_is_told_its_purged_bytes)
+{
+    make_well();
+    facts.cluster.format = facts.newest_format = FORMAT_TENANTS;
+    shop.is_full = true;
+    shop.retention_ms = 7200000;
+    expect_problem("none of its bytes are purged.");
+    shop.purged_bytes = MIB(50) - 1;
+    expect_problem("about 50MiB are purged or deleted, of which those above half of the limit");
+    shop.max_storage_bytes = MIB(48);
+    expect_problem("of which 2048KiB count: older messages in the same shards keep them on disk, "
+                   "at most for the retention of 2h.");
+    shop.max_storage_bytes = MIB(50);
+    expect_problem("of which none count");
+    facts.cluster.format = facts.newest_format = FORMAT_CUSTODY;
+    expect_problem("so its sends are refused.");
 }
 
 static const char *zones(void)

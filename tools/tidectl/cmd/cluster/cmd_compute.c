@@ -89,6 +89,7 @@ static const struct tool_column pool_columns[] = {
     { "NODES", "nodes", NULL },
     { "WANTED", "wanted", NULL },
     { "MAXIMUM", "maxNodes", NULL },
+    { "RESOURCE", "decidedBy", NULL },
     { 0 },
 };
 
