@@ -544,6 +544,24 @@ static void growth_remove(struct mirror_catalog *catalog)
             "upgrade finalize` before the switch.");
 }
 
+/* Compares the catalog with the rows and cursors that the picture has. */
+static bool relate(
+    struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem)
+{
+    picture->topic_count = picture->group_count = 0;
+    if (!mirror_target_can_grow(target))
+        growth_remove(&picture->catalog);
+    absent_brokers_find(picture);
+    groups_relate(picture);
+    if (!topics_relate(picture, target, problem))
+        return false;
+    for (uint32_t i = 0; i < picture->group_count; i++) {
+        if (picture->groups[i].earlier != NULL)
+            picture->groups[i].remedy = mirror_picture_group_remedy(picture, &picture->groups[i]);
+    }
+    return true;
+}
+
 bool mirror_picture_retake_target(
     struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem)
 {
@@ -555,24 +573,14 @@ bool mirror_picture_retake_target(
     picture->topic_count = picture->group_count = 0;
     if (!mirror_target_look(target, problem))
         return false;
-    if (!mirror_target_can_grow(target))
-        growth_remove(&picture->catalog);
     rows_copy(picture, target);
-    absent_brokers_find(picture);
     /* An instance without mirrors and groups has no cursors, and a question would wake it. */
     if (!picture->has_mirrors && picture->group_row_count == 0)
         picture->cursors.all =
             (struct mirror_cursor *)mem_alloc(mem, sizeof(*picture->cursors.all));
     else if (!mirror_target_cursors(target, &picture->cursors, problem))
         return false;
-    groups_relate(picture);
-    if (!topics_relate(picture, target, problem))
-        return false;
-    for (uint32_t i = 0; i < picture->group_count; i++) {
-        if (picture->groups[i].earlier != NULL)
-            picture->groups[i].remedy = mirror_picture_group_remedy(picture, &picture->groups[i]);
-    }
-    return true;
+    return relate(picture, target, problem);
 }
 
 static bool source_look(
@@ -588,6 +596,27 @@ static bool source_look(
         !source->ops->look_groups(source, catalog, problem))
         return false;
     return (parts & MIRROR_PICTURE_SURVEY) == 0 || source->ops->survey(source, catalog, problem);
+}
+
+/* A running mirror may copy a grown or new topic after the look at the source, and before the look
+ * at the target. That copy seems to be of an earlier topic, and the remedy would delete it. So such
+ * a verdict needs a catalog that is newer than the target's rows. */
+static bool replaced_confirm(struct mirror_picture *picture, struct mirror_target *target,
+    unsigned parts, struct mirror_problem *problem)
+{
+    bool has_replaced = false;
+
+    for (uint32_t i = 0; i < picture->topic_count; i++)
+        has_replaced |= picture->topics[i].verdict == MIRROR_REPLACED;
+    if (!has_replaced || picture->source == NULL || !picture->source->is_tidemq)
+        return true;
+    picture->topic_count = picture->group_count = 0;
+    picture->has_source = false;
+    arena_deinit(&picture->catalog.arena);
+    picture->catalog = (struct mirror_catalog){ 0 };
+    arena_init(&picture->catalog.arena, target->meta->admin->mem, ARENA_BYTES);
+    picture->has_source = source_look(picture, parts, problem);
+    return picture->has_source && relate(picture, target, problem);
 }
 
 /* An operator's current context may be the source, where a remedy would delete the live topic. */
@@ -607,6 +636,7 @@ bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *s
         return false;
     picture->has_source = source != NULL;
     return mirror_picture_retake_target(picture, target, problem) &&
+           replaced_confirm(picture, target, parts, problem) &&
            ((parts & MIRROR_PICTURE_POSITIONS) == 0 ||
                mirror_picture_ask_positions(picture, target, problem));
 }

@@ -174,6 +174,45 @@ Test(mirror_rows, a_topic_that_is_created_again_is_not_taken_for_lost_messages)
     said_expect(" --context west`", 1);
 }
 
+static const struct mirror_source_ops *plain_ops;
+static unsigned stale_count;
+
+/* The first catalogs are from before the topic got its third and fourth queue. */
+static bool stale_catalog(struct mirror_source *source, const struct mirror_selection *selection,
+    struct mirror_catalog *out, struct mirror_problem *problem)
+{
+    orders->queue_count = stale_count > 0 ? 2 : 4;
+    stale_count -= stale_count > 0;
+    return plain_ops->catalog(source, selection, out, problem);
+}
+
+static enum mirror_verdict verdict_after(unsigned stale_catalog_count)
+{
+    const struct mirror_selection all = { 0 };
+    struct mirror_source_ops ops = *fake.source.ops;
+    struct mirror_problem problem;
+    struct mirror_picture picture;
+
+    plain_ops = fake.source.ops;
+    stale_count = stale_catalog_count;
+    ops.catalog = stale_catalog;
+    fake.source.ops = &ops;
+    cr_assert(mirror_picture_take(&picture, &fake.source, &fake.target, &all, 0, &problem));
+    enum mirror_verdict verdict = picture.topics[0].verdict;
+    mirror_picture_free(&picture, fake.admin.mem);
+    fake.source.ops = plain_ops;
+    return verdict;
+}
+
+/* `mirror status` reads the source first. A mirror may copy a growth before it reads the target. */
+Test(mirror_rows, a_copy_that_is_newer_than_the_catalog_is_not_taken_for_an_earlier_topic)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 4, 10);
+    run_expect(ONCE, ADMIN_DONE);
+    cr_expect_eq(verdict_after(1), MIRROR_RESUMABLE);
+    cr_expect_eq(verdict_after(2), MIRROR_REPLACED, "the source really has fewer queues");
+}
+
 Test(mirror_rows, an_empty_copy_needs_no_operator)
 {
     fake_topic_add("orders", MIRROR_TOPIC, 4, 0);
