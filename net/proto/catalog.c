@@ -183,20 +183,32 @@ static bool logs_fit(const struct catalog *catalog)
     return used == catalog->piece_count;
 }
 
-enum status catalog_decode(struct mem *mem, struct bytes in, struct catalog *out)
+enum status catalog_unwrap(
+    struct bytes in, uint32_t magic, uint32_t version, struct reader *out_body)
 {
-    uint32_t magic, version, crc;
+    uint32_t found_magic, found_version, crc;
 
-    *out = (struct catalog){ 0 };
     if (in.size_bytes < sizeof(crc))
         return STATUS_CORRUPT;
     struct reader body = { bytes_make(in.base, in.size_bytes - sizeof(crc)) };
     memcpy(&crc, in.base + body.rest.size_bytes, sizeof(crc));
     if (crc != crc32c(0, in.base, body.rest.size_bytes) ||
-        reader_u32_le(&body, &magic) != STATUS_OK || magic != MAGIC ||
-        reader_u32_le(&body, &version) != STATUS_OK)
+        reader_u32_le(&body, &found_magic) != STATUS_OK || found_magic != magic ||
+        reader_u32_le(&body, &found_version) != STATUS_OK)
         return STATUS_CORRUPT;
-    enum status status = version == CATALOG_VERSION ? body_decode(mem, &body, out) : STATUS_VERSION;
+    if (found_version != version)
+        return STATUS_VERSION;
+    *out_body = body;
+    return STATUS_OK;
+}
+
+enum status catalog_decode(struct mem *mem, struct bytes in, struct catalog *out)
+{
+    struct reader body;
+
+    *out = (struct catalog){ 0 };
+    TRY(catalog_unwrap(in, MAGIC, CATALOG_VERSION, &body));
+    enum status status = body_decode(mem, &body, out);
     if (status == STATUS_OK && head_fits(&out->head) && rows_fit(out) && logs_fit(out))
         return STATUS_OK;
     catalog_deinit(out, mem);

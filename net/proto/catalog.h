@@ -64,6 +64,10 @@ uint8_t *catalog_encode(struct mem *mem, const struct catalog *catalog, size_t *
 /* The same, with `row_count` rows that are encoded already. */
 uint8_t *catalog_encode_with(
     struct mem *mem, const struct catalog *catalog, struct bytes rows, size_t *out_bytes);
+/* Checks the frame that a catalog and a point's manifest share: magic u32, version u32, the body,
+ * and a checksum of all that. Returns CORRUPT, or VERSION for another version. */
+MUST_USE enum status catalog_unwrap(
+    struct bytes in, uint32_t magic, uint32_t version, struct reader *out_body);
 /* CORRUPT; VERSION: a later version wrote it. After a failure *out holds nothing. */
 MUST_USE enum status catalog_decode(struct mem *mem, struct bytes in, struct catalog *out);
 void catalog_deinit(struct catalog *catalog, struct mem *mem);

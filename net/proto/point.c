@@ -82,18 +82,11 @@ static MUST_USE enum status content_decode(
 
 enum status point_manifest_decode(struct mem *mem, struct bytes in, struct point_manifest *out)
 {
-    uint32_t magic, version, crc;
+    struct reader body;
 
     *out = (struct point_manifest){ .content = NULL };
-    if (in.size_bytes < sizeof(crc))
-        return STATUS_CORRUPT;
-    struct reader body = { bytes_make(in.base, in.size_bytes - sizeof(crc)) };
-    memcpy(&crc, in.base + body.rest.size_bytes, sizeof(crc));
-    if (crc != crc32c(0, in.base, body.rest.size_bytes) ||
-        reader_u32_le(&body, &magic) != STATUS_OK || magic != MAGIC ||
-        reader_u32_le(&body, &version) != STATUS_OK)
-        return STATUS_CORRUPT;
-    enum status status = version == VERSION ? content_decode(mem, &body, out) : STATUS_VERSION;
+    TRY(catalog_unwrap(in, MAGIC, VERSION, &body));
+    enum status status = content_decode(mem, &body, out);
     if (status == STATUS_OK)
         return status;
     point_manifest_deinit(out, mem);
