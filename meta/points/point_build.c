@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "meta/billing/core/ledger.h"
 #include "meta/security/secret_list.h"
 #include "meta/state/store/store_instance.h"
@@ -54,6 +55,7 @@ static bool row_visit(void *context, const struct meta_row *row)
 
     meta_row_hide_secrets(&hidden);
     meta_row_encode(&out, &hidden);
+    ASSERT(!out.failed);
     add(parts, &parts->rows, writer_slice(&out));
     parts->catalog.row_count++;
     return true;
@@ -75,6 +77,7 @@ static bool shard_visit(void *context, const struct meta_row *row)
         parts->build->logs, parts->build->log_count, sizeof(*log), log_compare);
 
     log = log != NULL ? log : &empty;
+    ASSERT(log == &empty || log->is_done);
     add(parts, &parts->shards, BACKUP_BYTES(log->shard));
     add(parts, &parts->pieces,
         bytes_make(log->pieces, log->shard.piece_count * sizeof(log->pieces[0])));
@@ -181,6 +184,8 @@ static const char *encode(struct parts *parts)
     if (build->point.has_secrets && seal_secrets(parts) != STATUS_OK)
         return "the leader cannot open the secrets or their key: repeat `tidectl bucket set` with "
                "--passphrase-file";
+    ASSERT(parts->shards.used_bytes == parts->catalog.shard_count * sizeof(struct catalog_shard));
+    ASSERT(parts->pieces.used_bytes == parts->catalog.piece_count * sizeof(struct catalog_piece));
     parts->catalog.prices = bytes_of(&parts->prices);
     parts->catalog.shards = (struct catalog_shard *)(void *)parts->shards.base;
     parts->catalog.pieces = (struct catalog_piece *)(void *)parts->pieces.base;
@@ -204,6 +209,9 @@ static const char *encode(struct parts *parts)
 const char *point_build(struct point_build *build)
 {
     struct parts parts = { .build = build };
+
+    for (uint32_t i = 1; i < build->log_count; i++)
+        ASSERT(build->logs[i - 1].shard.id < build->logs[i].shard.id);
     const char *problem = encode(&parts);
     const void *const owned[] = { parts.instances.base, parts.rows.base, parts.shards.base,
         parts.pieces.base, parts.uploads.base, parts.prices.base, parts.secrets.base,

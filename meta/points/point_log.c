@@ -42,6 +42,7 @@ static void call(struct point_log *log, struct uuid node, uint16_t method,
 {
     uint64_t limit_ms = method == POINT_LENGTH ? LENGTH_MS : SAVE_MS;
 
+    ASSERT(!log->is_calling);
     blocks.generation = log->context->generation;
     log->is_calling = true;
     log->call = (struct rpc_call){ .method = method,
@@ -67,6 +68,8 @@ static void on_length(struct rpc_call *call)
     struct reader in = { call->answer };
     struct point_length told;
 
+    ASSERT(log->is_calling);
+    ASSERT(!log->is_cut);
     log->is_calling = false;
     if (call->status == STATUS_OK && BACKUP_TAKE(&in, told) == STATUS_OK &&
         told.length <= UINT32_MAX) {
@@ -133,6 +136,8 @@ static void on_saved(struct rpc_call *call)
 {
     struct point_log *log = (struct point_log *)call->context;
 
+    ASSERT(log->is_calling);
+    ASSERT(log->is_cut);
     log->is_calling = false;
     if (call->status == STATUS_OK) {
         log->position = log->saving_end;
@@ -185,6 +190,8 @@ static void add_piece(struct point_log *log, const struct meta_segment *segment,
     struct mem *mem = log->context->env->mem;
     size_t count = log->shard.piece_count++;
 
+    ASSERT(end > 0);
+    ASSERT(segment->base + end <= log->shard.end);
     if ((count & (count - 1)) == 0) {
         log->pieces = (struct catalog_piece *)mem_realloc(
             mem, log->pieces, (2 * count + 1) * sizeof(log->pieces[0]));

@@ -23,6 +23,7 @@ static void answer(struct cold_errand *errand, enum status status)
 {
     struct rpc_request *request = errand->request;
 
+    ASSERT(request != NULL);
     errand->request = NULL;
     request->on_cancel = NULL;
     rpc_request_answer(request, status, BYTES_NONE);
@@ -62,6 +63,7 @@ void *cold_errand_begin(
     struct cold_errand *errand;
     uint32_t count;
 
+    ASSERT(size_bytes >= sizeof(*errand));
     DL_COUNT(cold->errands, errand, count);
     bool is_ready =
         !cold->is_closing && cold_owns_bucket(cold) && generation == cold->settings.generation;
@@ -111,6 +113,8 @@ static void on_written(struct cold_task *task)
 
 void cold_errand_store(struct cold_errand *errand, void (*stored)(struct cold_errand *errand))
 {
+    ASSERT(errand->object_bytes > 0);
+    ASSERT(errand->request != NULL);
     errand->stored = stored;
     errand->task.call.method = S3_PUT;
     errand->task.call.body = bytes_make(errand->object, errand->object_bytes);
@@ -133,7 +137,10 @@ void cold_point_free(struct cold *cold)
 
 static void on_hurried(struct meta_client_call *call)
 {
-    ((struct cold *)call->context)->is_hurrying = false;
+    struct cold *cold = (struct cold *)call->context;
+
+    ASSERT(cold->is_hurrying);
+    cold->is_hurrying = false;
 }
 
 void cold_point_hurry(struct cold *cold)
@@ -193,6 +200,7 @@ static void delete_next(struct cold_task *task)
         cold_errand_end(&job->errand, STATUS_OK);
         return;
     }
+    ASSERT(job->old[job->old_count - 1] < job->keep_index);
     task->call = (struct s3_call){ .method = S3_DELETE, .attempts_max = 1 };
     cold_layout_point_key(task->cold->cluster, job->old[--job->old_count], task->call.key);
     cold_link_run(task, delete_next);

@@ -93,6 +93,7 @@ static void delete_contained(struct cold_task *task)
     struct tail_job *job = job_of(task);
     const struct tail own = job->current;
 
+    ASSERT(own.end <= job->position); /* Only a verified tail replaces others. */
     for (uint32_t i = 0; i < job->count; i++) {
         struct tail *tail = &tails_of(job)[i];
 
@@ -120,6 +121,8 @@ static void store_tail(struct tail_job *job)
 {
     struct cold_errand *errand = &job->errand;
 
+    ASSERT(job->current.first <= job->position);
+    ASSERT(job->current.end > job->position);
     if (!errand->task.is_wanted(&errand->task)) {
         cold_errand_end(errand, STATUS_AGAIN);
         return;
@@ -187,6 +190,7 @@ static void read_blocks(struct tail_job *job)
     const struct cold *cold = job->errand.task.cold;
     struct storage_read_many_request *request = &job->read.request;
 
+    ASSERT(job->current.end < job->end);
     request->segment = job->errand.segment;
     request->bytes_max = (uint32_t)u64_min(cold->config->bucket_object_bytes, MIB(1));
     request->count = (uint8_t)u64_min(job->end - job->current.end, STORAGE_READ_MANY_MAX);
@@ -251,6 +255,7 @@ static void on_tail(struct cold_task *task)
     struct tail_job *job = job_of(task);
     const struct tail tail = job->current;
 
+    ASSERT(job->reading->end == tail.end);
     if (task->call.status == STATUS_OK &&
         count_blocks(job->errand.segment, tail.first, task->call.data) == tail.end - tail.first)
         note_verified(job);

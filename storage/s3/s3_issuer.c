@@ -1,6 +1,7 @@
 /* See s3_issuer.h. */
 #include "storage/s3/s3_issuer.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/json.h"
 #include "storage/s3/s3_request.h"
@@ -87,6 +88,7 @@ bool s3_issuer_split(char *line, char *words[S3_ISSUER_WORDS_MAX + 1])
 
 static void finish(struct s3_issuer *issuer, const char *problem)
 {
+    ASSERT(issuer->state != S3_ISSUER_IDLE);
     if (problem != issuer->problem)
         (void)text_format(
             issuer->problem, sizeof(issuer->problem), "%s", problem != NULL ? problem : "");
@@ -135,6 +137,7 @@ static void on_exit_of_process(struct env_req *req)
 {
     struct s3_issuer *issuer = CONTAINER_OF(req, struct s3_issuer, command.req);
 
+    ASSERT(issuer->state == S3_ISSUER_RUNNING);
     finish(issuer, req->status == STATUS_OK
                        ? take_output(issuer, bytes_make(issuer->buffer, req->result))
                    : req->status == STATUS_NOT_FOUND ? "credential_process cannot be started"
@@ -182,6 +185,7 @@ static void on_response(struct env_req *req)
     struct env_http_response *response = &issuer->http.response;
     const char *problem = take_response(issuer);
 
+    ASSERT(issuer->state == S3_ISSUER_ASKING);
     if (response->body != NULL)
         explicit_bzero(response->body, response->body_bytes);
     mem_free(issuer->env->mem, response->body);
@@ -196,6 +200,7 @@ static void on_token_closed(struct env_req *req)
         writer_make(issuer->buffer + TOKEN_BYTES_MAX, BUFFER_BYTES - TOKEN_BYTES_MAX);
     char *token = (char *)issuer->buffer;
 
+    ASSERT(issuer->state == S3_ISSUER_READING);
     if (issuer->is_cancelled || issuer->token_bytes == 0 ||
         issuer->token_bytes == TOKEN_BYTES_MAX) {
         finish(issuer, "web_identity_token_file cannot be read, is empty or is too large");
@@ -260,6 +265,7 @@ void s3_issuer_start(struct s3_issuer *issuer)
 {
     struct env *env = issuer->env;
 
+    ASSERT(issuer->state == S3_ISSUER_IDLE);
     memset(&issuer->credentials, 0, sizeof(issuer->credentials));
     memcpy(issuer->line, issuer->source.process, sizeof(issuer->line));
     issuer->buffer = (uint8_t *)mem_alloc(env->mem, BUFFER_BYTES);

@@ -1,6 +1,7 @@
 /* See backup_bucket.h. */
 #include "tools/backup/backup_bucket.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 
 #define POINTS_MAX 8u /* the newest ones that are tried */
@@ -70,6 +71,7 @@ static bool source_read(
 {
     struct backup_bucket *bucket = CONTAINER_OF(source, struct backup_bucket, source);
 
+    ASSERT(piece < bucket->manifest.catalog.piece_count);
     if (source->code == ADMIN_DONE)
         source->code = bucket_piece_read(&bucket->pieces[piece], offset, out, size_bytes);
     return source->code == ADMIN_DONE;
@@ -132,6 +134,7 @@ static int open_pieces(struct backup_bucket *bucket)
     size_t count = (size_t)catalog->piece_count + 1;
     uint32_t at = 0;
 
+    ASSERT(bucket->pieces == NULL);
     bucket->pieces =
         (struct bucket_piece *)mem_alloc(admin->mem, count * sizeof(bucket->pieces[0]));
     bucket->source.is_expired = (bool *)mem_alloc(admin->mem, count);
@@ -152,6 +155,7 @@ static int load(struct backup_bucket *bucket, const struct listing *listing, uin
     uint8_t *object = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
     char key[COLD_KEY_BYTES];
 
+    ASSERT(number < listing->count);
     unload(bucket);
     cold_layout_point_key(listing->cluster, listing->points[number].index, key);
     int code = bucket_reader_get(&bucket->reader, key, 0, object, &size_bytes);
@@ -190,6 +194,8 @@ static int choose(struct backup_bucket *bucket, const struct listing *listing, b
     enum status status = STATUS_OK;
     char key[COLD_KEY_BYTES];
 
+    ASSERT(listing->count > 0);
+    ASSERT(listing->count <= POINTS_MAX);
     for (; number < listing->count; number++) {
         ADMIN_TRY(load(bucket, listing, number, &status));
         is_damaged[number] = status != STATUS_OK;

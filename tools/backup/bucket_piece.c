@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "tools/backup/core/walk.h"
 
 #define TRIES_MAX 4u
@@ -73,6 +74,7 @@ static int scan(struct bucket_piece *piece, struct bucket_extent *extent, uint64
     struct block_header header;
     char key[COLD_KEY_BYTES];
 
+    ASSERT(extent->position == 0); /* An extent is cut only once. */
     key_of(piece, false, extent->number, key);
     int code = bucket_reader_get(piece->reader, key, 0, object, &size_bytes);
     extent->size_bytes = 0;
@@ -111,6 +113,7 @@ static int choose_tails(struct bucket_piece *piece)
     uint64_t next = piece->first;
     uint32_t count = 0;
 
+    ASSERT(piece->upload.id == 0);
     if (piece->count > 0)
         qsort(piece->extents, piece->count, sizeof(piece->extents[0]), tail_compare);
     piece->is_whole = true;
@@ -150,6 +153,7 @@ static int find_extents(struct bucket_piece *piece)
 
 int bucket_piece_open(struct bucket_piece *piece)
 {
+    ASSERT(piece->extents == NULL);
     ADMIN_TRY(find_extents(piece));
     /* The last block names the checkpoint. The segment may have grown after the cut. */
     while (piece->upload.id != 0 && piece->is_last && piece->count > 0) {
