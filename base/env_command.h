@@ -33,8 +33,9 @@ static inline void env_command_cancel(struct env *env, struct env_command_reques
     env->command->cancel(env->command, request);
 }
 
-/* Returns true if this open file may name programs and files to use. Root or this process's user
- * must own it, others must be unable to write it, and it must be outside the data directory. */
+/* Returns true if this open file may name programs and files to use. The file must be outside the
+ * data directory. Its owner must be root or this process's user, and other users must not have
+ * write permission. */
 static inline bool env_command_may_name(struct env *env, struct env_file *file, const char *path)
 {
     return env->command != NULL && env->command->may_name(env->command, file, path);

@@ -10,7 +10,7 @@
 #include "net/proto/point.h"
 #include "net/rpc/rpc_peers.h"
 
-/* What all logs of one point share. The pointers are borrowed. */
+/* The state that is shared by all logs of one restore point. The pointers are borrowed. */
 struct point_context {
     struct env *env;
     struct store *store;

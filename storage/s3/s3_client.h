@@ -31,7 +31,8 @@ struct s3_call {
     uint32_t size_bytes;      /* in, GET: of the range; at least 1 */
     uint64_t timeout_ms;      /* in: for all attempts together */
     uint32_t attempts_max;    /* in; 0: only the timeout limits the retries */
-    bool is_urgent;           /* in, PUT: it counts for the upload rate, but does not wait for it */
+    /* in, PUT: the limit on the upload rate does not delay this call. Its bytes still count. */
+    bool is_urgent;
     /* in, GET: reads the bucket's lifecycle rules instead of an object. A refusal means none. */
     bool is_lifecycle;
     /* in: never called inside submit. It may free the call or submit it again. */

@@ -20,7 +20,7 @@ enum cold_verdict { COLD_KEEP, COLD_NEEDS_READ, COLD_NEEDS_LISTING, COLD_MAY_GO 
 enum cold_verdict segment_store_cold_judge(
     const struct segment_store *store, const struct segment *segment, bool is_evicted);
 
-/* What the other replicas have answered to a replica that has no blocks. */
+/* A replica without blocks asks the other replicas for theirs. This sums up their responses. */
 enum cold_peers {
     COLD_PEERS_UNKNOWN, /* also: one of them may have blocks */
     COLD_PEERS_AWAY,

@@ -17,7 +17,7 @@
 
 #define BACKUP_NAME_BYTES 80
 
-/* What stands in for the files of blocks, if the backup is not in a directory. */
+/* Supplies the blocks of a backup that is not in a directory, such as one in a bucket. */
 struct backup_source {
     /* Fills `out` from the piece's bytes at `offset`. Returns false if the command has to fail. */
     bool (*read)(struct backup_source *source, uint32_t piece, uint64_t offset, uint8_t *out,

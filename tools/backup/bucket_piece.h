@@ -28,7 +28,7 @@ struct bucket_piece {
 
 /* Lists the piece's objects, and reads its tails. */
 int bucket_piece_open(struct bucket_piece *piece);
-/* What the objects no longer have is read as zeros. */
+/* Reads a range of the piece. Bytes that are missing from the bucket's objects become zeros. */
 int bucket_piece_read(struct bucket_piece *piece, uint64_t offset, uint8_t *out, size_t size_bytes);
 /* Writes the beginning that the keys of its objects share. */
 void bucket_piece_folder(const struct bucket_piece *piece, char out[COLD_KEY_BYTES]);

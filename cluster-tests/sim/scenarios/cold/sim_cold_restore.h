@@ -1,8 +1,9 @@
 /* With --bucket=1 --restore=1, the shipped restore (tools/backup/) reads a restore point.
  *
- * While the clients pause, it waits for a point and copies the bucket to another prefix, as it was
- * when the cluster was lost. It then deletes the instance, and restores that prefix. The faults
- * continue, and the program is sometimes killed. The clients go on with their old keys. */
+ * The scenario pauses the clients and waits for a restore point. It then copies the bucket to
+ * another prefix. That copy is what would remain if the cluster were lost at this moment. Next, the
+ * scenario deletes the instance and restores it from the copy. The faults continue, and the restore
+ * is sometimes killed. Afterwards, the clients continue with their old keys. */
 #pragma once
 
 #include "cluster-tests/sim/scenarios/cold/sim_cold.h"
