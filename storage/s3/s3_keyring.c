@@ -59,7 +59,7 @@ static void use_source(struct s3_keyring *keyring, const struct s3_source *sourc
 
     if (!keyring->may_name) {
         end_read(keyring, "it names a process or a token, so it must be outside the data "
-                          "directory and belong to root or the node's user. Also make sure that "
+                          "directory. Make sure that root or the node's user owns it, and that "
                           "others cannot write it");
     } else if (memcmp(source, &issuer->source, sizeof(*source)) == 0 &&
                now_ms < (keyring->is_rejected ? keyring->retry_ms : keyring->renew_ms)) {
