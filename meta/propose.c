@@ -29,6 +29,7 @@
 #include "meta/propose.h"
 
 #include "base/assert.h"
+#include "meta/state/fsm_tenant.h"
 #include "meta/state/store/store_instance.h"
 #include "net/proto/events.h"
 
@@ -76,6 +77,23 @@ static void add_loads(const struct propose *propose, struct propose_command *op)
     }
 }
 
+/* Until FORMAT_TENANTS, the state machine does not check what a tenant may change. */
+static MUST_USE enum status check_tenant(const struct propose *propose, struct propose_command *op)
+{
+    struct store *store = propose->store;
+
+    if (store_format(store) >= FORMAT_TENANTS || !fsm_tenant_is_sender(&op->command))
+        return STATUS_OK;
+    op->why = NULL;
+    if (!propose->clock.is_leading) /* Our rows may be stale. */
+        return STATUS_NOT_LEADER;
+    enum status status =
+        fsm_tenant_check(store, store_scratch(store), &op->command, op->scratch.why);
+    if (status == STATUS_DENIED)
+        op->why = op->scratch.why;
+    return status;
+}
+
 /* Makes the log entry of a command. Not OK: it is refused, with op->why. */
 static MUST_USE enum status prepare(struct propose *propose, const struct tls_peer *peer,
     struct propose_command *op, struct writer *entry)
@@ -97,6 +115,7 @@ static MUST_USE enum status prepare(struct propose *propose, const struct tls_pe
     if (status == STATUS_VERSION && !propose->clock.is_leading) /* our format may be an old one */
         return STATUS_NOT_LEADER;
     TRY(status);
+    TRY(check_tenant(propose, op));
     if (command->type == META_CLUSTER_TIME)
         TRY(cluster_clock_set_begin(&propose->clock, &op->why));
     if (command->type == META_CLUSTER_FINALIZE)

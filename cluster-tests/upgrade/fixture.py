@@ -8,6 +8,7 @@ import os
 import subprocess
 import tarfile
 
+import caps_data
 import classic_data
 import clients_data
 import cluster
@@ -213,6 +214,7 @@ def check_all(checks):
     growth_data.check(checks, difference)
     loss_data.check(checks, difference)
     custody_data.check(checks, difference)
+    caps_data.check(checks, difference)
     checks.sends("new")
 
 

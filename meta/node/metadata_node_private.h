@@ -59,6 +59,7 @@ struct service_commands {
     uint32_t request_count;          /* commands that came by rpc and are not answered */
     struct service_command *waiting; /* of those: applied, but the nodes have not seen them */
     struct env_timer wait_timer;
+    uint32_t capping_count; /* of those: an operator's that carry a cap, until they are applied */
     uint64_t refused_count; /* a metric, as the next */
     struct metric_histogram request_time;
 };

@@ -4,6 +4,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "meta/node/metadata_node_private.h"
+#include "meta/state/fsm_tenant.h"
 #include "meta/state/fsm_text.h"
 
 #define REQUESTS_MAX 2048
@@ -14,7 +15,7 @@ struct service_command {
     struct metadata_node *node;
     struct rpc_request *rpc;
     uint64_t begun_ns;
-    bool is_cancelled;
+    bool is_cancelled, is_capping;
     uint8_t *answer; /* a copy while it waits for the nodes; else NULL */
     uint64_t until_ns;
     struct propose_command op;
@@ -28,6 +29,20 @@ static void log_change(struct env *env, const struct tls_peer *peer,
     const struct meta_command *command, enum status status, uint64_t index);
 
 /* ---- 1. decode ------------------------------------------------------------------------------- */
+
+static bool sets_operator_cap(const struct meta_command *command)
+{
+    return (command->row.table == META_TABLE_TOPIC || command->row.table == META_TABLE_GROUP) &&
+           !fsm_tenant_is_sender(command) && access_tenant_cap_of(&command->row).tps != 0;
+}
+
+/* Until FORMAT_TENANTS, a tenant's command is checked against the applied rows (meta/propose.c). So
+ * it must not enter the log behind a cap that is not applied yet. */
+static bool would_miss_cap(const struct metadata_node *node, const struct meta_command *command)
+{
+    return node->commands.capping_count > 0 && store_format(node->store) < FORMAT_TENANTS &&
+           fsm_tenant_is_sender(command);
+}
 
 /* Not OK: refused, and *why is the sentence. */
 static MUST_USE enum status decode(
@@ -50,6 +65,9 @@ static MUST_USE enum status decode(
         return STATUS_INVALID;
     *why = witnesses_refusal(&node->witnesses, out);
     if (*why != NULL && leader_lookup_leads(node))
+        return STATUS_UNAVAILABLE;
+    *why = "an operator is setting a cap: try again";
+    if (would_miss_cap(node, out))
         return STATUS_UNAVAILABLE;
     bool is_full = node->free_bytes < NODE_DISK_STOP_BYTES ||
                    (node->free_bytes < NODE_DISK_LOW_BYTES && command_grows(out->type));
@@ -81,6 +99,8 @@ void service_command_on_request(struct rpc_request *rpc, void *context)
     rpc->context = request;
     rpc->on_cancel = request_on_cancel;
     node->commands.request_count++;
+    request->is_capping = sets_operator_cap(&command);
+    node->commands.capping_count += request->is_capping;
     /* An instance's deletion is submitted a little later, when its last hour is billed. */
     if (!biller_deletions_hold(node->biller, &rpc->peer, &request->op))
         propose_submit(&node->propose, &rpc->peer, &request->op);
@@ -95,6 +115,7 @@ static void request_on_done(struct propose_command *op)
     struct service_command *request = CONTAINER_OF(op, struct service_command, op);
     struct metadata_node *node = request->node;
 
+    node->commands.capping_count -= request->is_capping;
     log_change(node->env, &request->rpc->peer, &op->command, op->status, op->index);
     if (op->index == 0 || BUG(node->env, audit_after_answer))
         events_service_refused(&node->events, &op->command, op->status);
@@ -184,7 +205,8 @@ static void answer(struct service_command *request)
     const struct propose_command *op = &request->op;
 
     node->commands.refused_count += op->status != STATUS_OK;
-    if (op->status == STATUS_DENIED && op->answer == NULL)
+    /* The reason for a tenant's refusal is in the scratch. It is no fault of a certificate. */
+    if (op->status == STATUS_DENIED && op->answer == NULL && op->why != op->scratch.why)
         service_note_denied(node, &request->rpc->peer, op->why);
     metrics_histogram_add(&node->commands.request_time, env_now_ns(node->env) - request->begun_ns);
     if (op->answer != NULL)

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "meta/state/fsm_call.h"
+#include "meta/state/fsm_tenant.h"
 #include "meta/state/fsm_user.h"
 
 #define ARENA_BYTES_MAX (16u << 20)
@@ -107,6 +108,7 @@ enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id ins
     for (unsigned i = 0; i < ARRAY_COUNT(whats); i++)
         TRY(store_count_drop(call->store, counter_name(name, whats[i], instance.value)));
     TRY(fsm_reuse_forget(call, instance));
+    TRY(fsm_tenant_forget_caps(call, instance));
     return fsm_number_forget(call, instance);
 }
 
@@ -211,7 +213,14 @@ static MUST_USE enum status dispatch(struct fsm_call *call)
 
 static MUST_USE enum status run(struct fsm_call *call)
 {
-    return unless_refused(call, dispatch(call));
+    char why[META_TEXT_BYTES_MAX];
+    enum status status = call->format >= FORMAT_TENANTS
+                             ? fsm_tenant_check(call->store, call->arena, call->command, why)
+                             : STATUS_OK;
+
+    if (status == STATUS_DENIED)
+        status = fsm_call_refuse(call, status, "%s", why);
+    return unless_refused(call, status == STATUS_OK ? dispatch(call) : status);
 }
 
 /* Encodes the call's answer into fsm->payload. */

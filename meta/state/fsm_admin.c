@@ -1,7 +1,7 @@
 /* What users ask for through a compute node: they create, change and delete topics and groups.
  * Whether the user exists and is an admin is decided here, in the order of the log, because a
- * compute node's view may be stale. Access rules are checked by the compute node alone. What only
- * operators set (caps, renewal) stays as it is. */
+ * compute node's view may be stale. The compute node checks the access rules, and fsm_tenant.h
+ * the changes that need more. The classic protocol has no caps and no renewal, so those stay. */
 #include "meta/state/fsm_call.h"
 #include "net/proto/group_defaults.h"
 

@@ -1,5 +1,5 @@
 /* Consumer groups. */
-#include "meta/state/fsm_call.h"
+#include "meta/state/fsm_tenant.h"
 #include "meta/state/rules/name_rule.h"
 #include "net/proto/group_defaults.h"
 
@@ -12,7 +12,6 @@ static bool has_same_settings(const struct meta_group *stored, const struct meta
 
     return stored->fifo == wanted->fifo && stored->is_lite_exclusive == wanted->is_lite_exclusive &&
            (stored->is_paused || !wanted->is_paused) &&
-           stored->max_receive_tps == wanted->max_receive_tps &&
            (stored->max_attempts == wanted->max_attempts || is_old_default) &&
            stored->retry == wanted->retry && stored->retry_fixed_ms == wanted->retry_fixed_ms &&
            group_renew_ms(stored->max_renew_ms) == group_renew_ms(wanted->max_renew_ms);
@@ -36,14 +35,17 @@ enum status fsm_group_create(struct fsm_call *call)
         row.group.instance.value, row.group.name, &before);
     if (status == STATUS_OK) {
         fsm_call_add(call, &before);
-        if (!has_same_settings(&before.group, &row.group))
+        if (!has_same_settings(&before.group, &row.group) ||
+            !fsm_tenant_repeats_cap(call, &before, row.group.max_receive_tps))
             return fsm_call_refuse(call, STATUS_CONFLICT, "group %.*s is there with other settings",
                 FSM_NAME(row.group.name));
         return fsm_call_unchanged(call, NULL);
     }
     if (status != STATUS_NOT_FOUND)
         return status;
+    TRY(fsm_tenant_create_cap(call, &row));
     TRY(fsm_call_one_more(call, "groups", row.group.instance, FSM_GROUPS_MAX));
+    TRY(fsm_tenant_forget_cap(call, &row));
     TRY(store_count(call->store, BYTES_LITERAL("group"), 1, &row.group.id.value));
     /* A group without a position begins at the messages stored after its creation. A mirror names
      * the time at its source, or the group would skip what was copied before it was noticed. */
@@ -74,6 +76,7 @@ enum status fsm_group_update(struct fsm_call *call)
     wanted.group.created_ms = before.group.created_ms;
     wanted.group.reused_ms = before.group.reused_ms;
     wanted.group.mirror_id = before.group.mirror_id;
+    fsm_tenant_update_cap(call, access_tenant_cap_of(&before), &wanted);
     return fsm_call_put(call, &wanted);
 }
 
@@ -82,6 +85,7 @@ enum status fsm_group_delete(struct fsm_call *call)
     struct meta_row row;
 
     TRY(fsm_call_find(call, META_TABLE_GROUP, &row));
+    TRY(fsm_tenant_remember_cap(call, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "groups", row.group.instance));
     TRY(fsm_reuse_remember(call, &row));

@@ -178,6 +178,7 @@ static enum status update(
     topic->type = asked->type;
     topic->permission = asked->permission;
     topic->max_send_tps = asked->max_send_tps;
+    topic->cap_ceiling = asked->cap_ceiling;
     topic->retention_ms = asked->retention_ms;
     TRY(add_queues(call, topic, asked->queue_count));
     take_growth(call, asked, topic);

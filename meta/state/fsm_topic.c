@@ -1,6 +1,7 @@
 /* Creates, changes and deletes topics. A new topic's queues go on where the last topic of the
  * instance ended, unless other shards are less loaded. Queues are never removed, because they hold
  * messages. */
+#include "meta/state/fsm_tenant.h"
 #include "meta/state/growth/fsm_growth.h"
 #include "meta/state/rules/name_rule.h"
 #include "net/proto/layout.h"
@@ -35,16 +36,17 @@ static enum status repeat(struct fsm_call *call, const struct meta_topic *wanted
     bool names_write_queues, const struct meta_row *row)
 {
     const struct meta_topic *found = &row->topic;
+    bool has_same_cap = fsm_tenant_repeats_cap(call, row, wanted->max_send_tps);
 
     fsm_call_add(call, row);
     if (found->type != wanted->type || found->permission != wanted->permission ||
         (found->queue_count != wanted->queue_count &&
             found->asked_queue_count != wanted->queue_count) ||
-        found->max_send_tps != wanted->max_send_tps)
+        !has_same_cap)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "topic %.*s is there with other settings (type %u, permission %u, %u queues%s)",
             FSM_NAME(wanted->name), found->type, found->permission, found->queue_count,
-            found->max_send_tps != wanted->max_send_tps ? ", another cap" : "");
+            has_same_cap ? "" : ", another cap");
     if (found->lite_ttl_ms != wanted->lite_ttl_ms)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "topic %.*s is there with another TTL for lite topics", FSM_NAME(wanted->name));
@@ -98,7 +100,9 @@ enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
     if (status != STATUS_NOT_FOUND)
         return status;
     TRY(check_retention(call, &row.topic));
+    TRY(fsm_tenant_create_cap(call, &row));
     TRY(fsm_call_one_more(call, "topics", row.topic.instance, FSM_TOPICS_MAX));
+    TRY(fsm_tenant_forget_cap(call, &row));
     TRY(store_count(call->store, BYTES_LITERAL("topic"), 1, &row.topic.id.value));
     TRY(fsm_call_count(call, "queues", row.topic.instance.value, row.topic.queue_count, &queues));
     row.topic.shard_base =
@@ -108,6 +112,23 @@ enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
     TRY(fsm_reuse_detect(call, &instance.instance, &row));
     TRY(fsm_number_give(call, &row));
     return fsm_call_put(call, &row);
+}
+
+static MUST_USE enum status update_cap(
+    struct fsm_call *call, const struct meta_topic *asked, struct meta_row *row)
+{
+    const struct access_tenant_cap before = access_tenant_cap_of(row);
+
+    if (asked->max_send_tps == 0)
+        return STATUS_OK;
+    if (asked->max_send_tps > CAPACITY_TPS_MAX && asked->max_send_tps != CAPACITY_TPS_NONE)
+        return fsm_call_refuse(call, STATUS_INVALID, ROW_RULE_TOPIC_CAP);
+    row->topic.max_send_tps = asked->max_send_tps == CAPACITY_TPS_NONE ? 0 : asked->max_send_tps;
+    row->topic.cap_ceiling = asked->cap_ceiling;
+    fsm_tenant_update_cap(call, before, row);
+    return access_tenant_cap_is_valid(access_tenant_cap_of(row))
+               ? STATUS_OK
+               : fsm_call_refuse(call, STATUS_INVALID, ROW_RULE_CEILING);
 }
 
 /* Zero in the command means: as it is. */
@@ -131,10 +152,7 @@ enum status fsm_topic_update(struct fsm_call *call)
             FSM_NAME(row.topic.name));
     if (asked.queue_count > QUEUES_MAX)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic has 1 to %d queues", QUEUES_MAX);
-    if (asked.max_send_tps > CAPACITY_TPS_MAX && asked.max_send_tps != CAPACITY_TPS_NONE)
-        return fsm_call_refuse(call, STATUS_INVALID, ROW_RULE_TOPIC_CAP);
-    if (asked.max_send_tps != 0)
-        row.topic.max_send_tps = asked.max_send_tps == CAPACITY_TPS_NONE ? 0 : asked.max_send_tps;
+    TRY(update_cap(call, &asked, &row));
     if (asked.lite_ttl_ms != 0)
         row.topic.lite_ttl_ms = asked.lite_ttl_ms == META_LITE_TTL_NONE ? 0 : asked.lite_ttl_ms;
     if (row_rule_lite_ttl(&row.topic) != NULL)
@@ -170,6 +188,7 @@ enum status fsm_topic_delete(struct fsm_call *call)
     if (id != 0 && id != row.topic.id.value)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "topic %.*s has been created again, so it was not deleted", FSM_NAME(row.topic.name));
+    TRY(fsm_tenant_remember_cap(call, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "topics", row.topic.instance));
     TRY(fsm_reuse_remember(call, &row));

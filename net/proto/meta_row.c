@@ -232,6 +232,7 @@ static const struct field topic_fields[] = {
     { "open_queue_count", FIELD_U32, AT(topic.open_queue_count), 0, 19 },
     { "classic_queue_count", FIELD_U32, AT(topic.classic_queue_count), 0, 19 },
     { "retention_ms", FIELD_U64, AT(topic.retention_ms), 0, 19 },
+    { "cap_ceiling", FIELD_U32, AT(topic.cap_ceiling), 0, 23 },
 #ifdef TIDE_NEXT_FORMAT
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif
@@ -253,6 +254,7 @@ static const struct field group_fields[] = {
     { "reused_ms", FIELD_U64, AT(group.reused_ms), 0, 16 },
     { "is_paused", FIELD_BOOL, AT(group.is_paused), 0, 17 },
     { "mirror_id", FIELD_U64, AT(group.mirror_id), 0, 17 },
+    { "cap_ceiling", FIELD_U32, AT(group.cap_ceiling), 0, 23 },
 };
 
 static const struct field user_fields[] = {

@@ -394,6 +394,9 @@ struct meta_topic {
     uint32_t open_queue_count;    /* the others are closed for sends */
     uint32_t classic_queue_count; /* the others lack the consent for classic producers */
     uint64_t retention_ms;        /* 0: the instance's, which also applies if it is shorter */
+    /* 0: the cap is the operator's. Otherwise it is the tenant's own, and this is the operator's
+     * higher cap, or CAPACITY_TPS_NONE. See access_tenant.h. */
+    uint32_t cap_ceiling;
 #ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif
@@ -442,6 +445,7 @@ struct meta_group {
     uint64_t reused_ms;       /* as in meta_topic */
     bool is_paused;           /* its consumers get no messages */
     uint64_t mirror_id;       /* the id of the group at a TideMQ source that it copies; 0: none */
+    uint32_t cap_ceiling;     /* as in meta_topic */
 };
 
 #define META_USER_NETWORKS_BYTES_MAX 512u

@@ -32,11 +32,3 @@ static inline bool purge_applies_to(struct topic_id topic)
 {
     return topic.value != 0 && topic.value < TOPIC_RETRY_BIT;
 }
-
-/* Returns true if a topic's retention would be shortened, which needs the right `delete`. In
- * `wanted_ms`, 0 keeps the setting and META_RETENTION_NONE clears it. The instance's retention is
- * not compared, because it may be raised later. */
-static inline bool purge_is_shorter(uint64_t wanted_ms, uint64_t current_ms)
-{
-    return wanted_ms != 0 && wanted_ms < (current_ms == 0 ? UINT64_MAX : current_ms);
-}

@@ -21,8 +21,8 @@ int api_messages_resolve(struct api_call *call);
 /* api_mirror.c */
 int api_mirror_status(struct api_call *call);
 
-/* api_topics.c */
-int api_topics_update(struct api_call *call);
+/* api_settings.c */
+int api_settings_update(struct api_call *call);
 
 /* api_users.c */
 int api_users_create(struct api_call *call);

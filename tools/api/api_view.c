@@ -75,6 +75,7 @@ static const struct view views[] = {
     { "Mirror", .fields = "topic state mirror source queues copied left skipped lagMs lastMessage hasGap " },
 
     { "Topic", .fields = CHANGE "topic id type queues writeQueues permission created maxSendTps number "
+        "capOwner operatorCap "
         "growth grown canGrow canGrowForClassic growthStoppedBy openQueues classicQueues retentionMs "
         "liteTtlMs orderedQueues mirror mirrorSource sendRate receiveRate storedBytes messages "
         "groupCount owners:TopicQueue groups:TopicGroup producers:Producer producersComplete may " },
@@ -85,7 +86,8 @@ static const struct view views[] = {
     { "TopicGroup", .fields = "group lag lagMs ", has_visible_group },
 
     { "Group", .fields = CHANGE COUNTS "group id order maxAttempts retry orderedRetryMs maxRenewMs created "
-        "maxReceiveTps lite paused deadLetters unhandledDeadLetters receiveRate complete topics:GroupTopic "
+        "maxReceiveTps capOwner operatorCap "
+        "lite paused deadLetters unhandledDeadLetters receiveRate complete topics:GroupTopic "
         "members:Member subscriptionsDiffer namespacesDiffer differingFilters:Filters locks:Lock "
         "assignments:Assignment assignmentsComplete lost losses:Loss staleBatches topic may " },
     { "Loss", .fields = "topic cause count upperBound lastAgeMs ", has_visible_topic },

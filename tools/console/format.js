@@ -12,6 +12,14 @@ export const money = (billionths, digits = 6) => (billionths / 1e9).toLocaleStri
 export const sum = (rows, name) => (rows.some((row) => row[name] === null) ? null : rows.reduce((total, row) => total + row[name], 0));
 export const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.。]$/.test(text) ? '' : '.'}`;
 
+// The cap of a topic or a group, and whose it is.
+export function cap(tps, { capOwner, operatorCap }) {
+  if (!(tps > 0)) return t('none');
+  if (capOwner !== 'tenant') return t('{n} TPS, set by the operator', { n: count(tps) });
+  if (operatorCap > 0) return t('{n} TPS, set by the tenant; the operator allows {most}', { n: count(tps), most: count(operatorCap) });
+  return t('{n} TPS, set by the tenant', { n: count(tps) });
+}
+
 export const size = known((bytes) => {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes * 1.024)) / 10));
   return `${tenths.format(bytes / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;

@@ -1,6 +1,7 @@
 /* See row_rule.h. */
 #include "meta/state/rules/row_rule.h"
 
+#include "net/proto/access_tenant.h"
 #include "net/proto/growth.h"
 
 #define ATTEMPTS_MAX    1000u
@@ -58,6 +59,9 @@ const char *row_rule_topic(const struct meta_topic *topic)
         return "a mirrored topic names its source, and no other topic does";
     if (topic->mirror != META_MIRROR_NONE && topic->type == META_TOPIC_LITE)
         return "a topic of type LITE cannot be mirrored";
+    if (!access_tenant_cap_is_valid(
+            (struct access_tenant_cap){ topic->max_send_tps, topic->cap_ceiling }))
+        return ROW_RULE_CEILING;
     return topic->max_send_tps > CAPACITY_TPS_MAX ? ROW_RULE_TOPIC_CAP : row_rule_lite_ttl(topic);
 }
 
@@ -72,5 +76,8 @@ const char *row_rule_group(const struct meta_group *group)
         return "a delivery is renewed for 12 h at most";
     if (group->max_receive_tps > CAPACITY_TPS_MAX)
         return "a group's cap is 1 to 100000000 TPS";
+    if (!access_tenant_cap_is_valid(
+            (struct access_tenant_cap){ group->max_receive_tps, group->cap_ceiling }))
+        return ROW_RULE_CEILING;
     return NULL;
 }

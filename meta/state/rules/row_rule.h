@@ -9,6 +9,7 @@
 #define FSM_TOPICS_MAX 16384u
 #define FSM_GROUPS_MAX 16384u
 
+#define ROW_RULE_CEILING   "a tenant's own cap is above 0 and below the operator's cap"
 #define ROW_RULE_TOPIC_CAP "a topic's cap is 1 to 100000000 TPS"
 
 const char *row_rule_topic(const struct meta_topic *topic);

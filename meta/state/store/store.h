@@ -119,6 +119,7 @@ enum store_kind {
     STORE_KIND_DELETED_NAMES = 56, /* meta/state/fsm_reuse.c */
     STORE_KIND_MIRROR = 60,        /* meta/state/mirror/fsm_mirror_state.c */
     STORE_KIND_POINT_KEY = 64,     /* key 0: see seal_keeper_point_key() */
+    STORE_KIND_DELETED_CAPS = 68,  /* meta/state/fsm_tenant.c */
 };
 
 /* NOT_FOUND. *out borrows from the arena. */

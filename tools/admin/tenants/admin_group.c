@@ -21,6 +21,7 @@ static struct json_value *group_json(const struct admin_view *view, const struct
     json_put_u64(object, "maxRenewMs", row_settings_renew_ms(&row->group));
     api_json_put_time(object, "created", row->group.created_ms);
     json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
+    row_settings_put_cap_owner(row, object);
     json_put_text(object, "lite", row->group.is_lite_exclusive ? "exclusive" : "shared");
     json_put_bool(object, "paused", row->group.is_paused);
     return object;

@@ -25,6 +25,7 @@ static struct json_value *topic_json(const struct admin_view *view, const struct
     json_put_text(object, "permission", row_settings_permission_name(&row->topic));
     api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
+    row_settings_put_cap_owner(row, object);
     json_put_u64(object, "number", row->topic.number);
     json_put_text(object, "growth", row_settings_growth_name(&row->topic));
     if (row->topic.open_queue_count != 0)
@@ -139,7 +140,8 @@ static int refuse_empty_update(struct admin *admin)
 
 static int update(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
-    struct meta_command command = { .type = META_TOPIC_UPDATE }; /* zero: as it is */
+    struct meta_command command = { .type = META_TOPIC_UPDATE,
+        .row.table = META_TABLE_TOPIC }; /* zero: as it is */
 
     if (!row_settings_has_any(admin, args))
         return refuse_empty_update(admin);

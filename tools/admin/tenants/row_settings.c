@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/config/config.h"
 #include "base/text.h"
+#include "net/proto/access_tenant.h"
 #include "tools/admin/tenants/capacity_text.h"
 
 static_assert(CONFIG_NUMBER_BYTES <= ROW_SETTINGS_TEXT_BYTES, "a duration fits");
@@ -41,6 +42,40 @@ static void write_duration(const void *member, char *out)
         write_word("0s", out);
     else
         config_format_duration_ms(*(const uint64_t *)member, out);
+}
+
+/* A file names the operator's cap only if the cap that applies is the tenant's own. */
+static bool read_ceiling(const char *text, void *member)
+{
+    uint32_t *ceiling = (uint32_t *)member;
+
+    *ceiling = 0;
+    if (strcmp(text, "same") == 0)
+        return true;
+    if (!read_number(text, ceiling) || *ceiling > CAPACITY_TPS_MAX)
+        return false;
+    *ceiling = *ceiling == 0 ? CAPACITY_TPS_NONE : *ceiling;
+    return true;
+}
+
+static void write_ceiling(const void *member, char *out)
+{
+    uint32_t ceiling = *(const uint32_t *)member;
+
+    if (ceiling == 0 || ceiling == CAPACITY_TPS_NONE)
+        write_word(ceiling == 0 ? "same" : "0", out);
+    else
+        write_number(member, out);
+}
+
+void row_settings_put_cap_owner(const struct meta_row *row, struct json_value *object)
+{
+    const struct access_tenant_cap cap = access_tenant_cap_of(row);
+
+    if (cap.tps == 0)
+        return;
+    json_put_text(object, "capOwner", cap.ceiling == 0 ? "operator" : "tenant");
+    json_put_u64(object, "operatorCap", access_tenant_operator_tps(cap));
 }
 
 /* ---- topics ---------------------------------------------------------------------------------- */
@@ -276,6 +311,8 @@ static_assert(PULL_MESSAGES_DEFAULT == 32, "as in the table");
 #define WHOLE_NUMBER .read = read_number, .write = write_number, .hint = "use a whole number"
 #define CAP          .read = read_number, .write = write_number, .none = "0", .is_cap = true, \
     .hint = "use a whole number of units per second, or 0 for no limit"
+#define CEILING      .read = read_ceiling, .write = write_ceiling, .none = "same", \
+    .hint = "use the operator's cap in units per second, 0 if there is none, or same"
 #define SWITCH       .read = read_switch, .write = write_switch, .hint = "use true or false"
 #define BOTH(help)   help, help
 #define LIST(...)    __VA_ARGS__
@@ -285,12 +322,14 @@ static_assert(PULL_MESSAGES_DEFAULT == 32, "as in the table");
 #define ENTRY(kind, flag, value, create, update, traits, ...) { flag, __VA_ARGS__ },
 const struct row_setting row_settings_topic[] = {
 #include "tools/admin/tenants/topic_settings.def"
+    { NULL, "operatorCap", MEMBER(topic.cap_ceiling), CEILING },
     { 0 },
 };
 const struct row_setting row_settings_group[] = {
 #include "tools/admin/tenants/group_settings.def"
     { NULL, "paused", MEMBER(group.is_paused), WORDS(bool_names), .none = "false",
         .hint = "use true or false" },
+    { NULL, "operatorCap", MEMBER(group.cap_ceiling), CEILING },
     { 0 },
 };
 const struct row_setting row_settings_instance[] = {
@@ -385,8 +424,11 @@ int row_settings_read_flags(struct admin *admin, const struct row_setting *setti
         if (index == args->flag_count || !args->values[index].is_set)
             continue;
         const char *text = args->values[index].text;
-        if (setting->is_cap)
+        if (setting->is_cap) {
             ADMIN_TRY(capacity_text_cap(admin, args, setting->flag, 0, &cap));
+            /* A cap that an operator names is the operator's, even if a tenant has set the same. */
+            access_tenant_cap_put(&command->row, (struct access_tenant_cap){ 0, 0 });
+        }
         (void)text_format(what, sizeof(what), "--%s", setting->flag);
         if (!row_settings_read(setting, text, &command->row))
             return admin_fail(

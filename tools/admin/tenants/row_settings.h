@@ -64,6 +64,9 @@ bool row_settings_has_any(const struct admin *admin, const struct admin_args *ar
  * topic. */
 void row_settings_count_write_queues(struct meta_topic *topic, const struct meta_topic *before);
 
+/* Adds whose cap a topic or a group has, if it has one. */
+void row_settings_put_cap_owner(const struct meta_row *row, struct json_value *object);
+
 const char *row_settings_type_name(const struct meta_topic *topic);
 const char *row_settings_growth_name(const struct meta_topic *topic);
 const char *row_settings_permission_name(const struct meta_topic *topic);

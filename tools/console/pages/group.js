@@ -4,7 +4,7 @@ import { draw } from '../charts.js';
 import { column, minor } from '../columns.js';
 import { ask, changedOf } from '../dialog.js';
 import { h } from '../dom.js';
-import { DASH, count, duration, durationFlag, sum, time } from '../format.js';
+import { DASH, cap, count, duration, durationFlag, sum, time } from '../format.js';
 import { age, badge, button, card, deadLetterTile, empty, facts, heading, link, note, refusalOf, tile, tiles } from '../parts.js';
 import { address, go, inInstance, view } from '../router.js';
 import { table } from '../table.js';
@@ -30,7 +30,8 @@ export const groupFields = (group) => [
   { name: 'maxAttempts', label: t('Attempts'), type: 'number', min: 1, value: group?.maxAttempts, placeholder: t('default'),
     help: t('The number of deliveries before a message becomes a dead letter.') },
   { name: 'retry', label: t('Retry schedule'), value: group?.retry, placeholder: t('default'), help: t('Write ladder, exponential, or a delay such as fixed:10s.') },
-  { name: 'maxReceiveTps', label: t('Limit on receives'), type: 'number', min: 0, value: group?.maxReceiveTps, placeholder: '0', help: t('In units a second. 0 means no limit.') },
+  { name: 'maxReceiveTps', label: t('Limit on receives'), type: 'number', min: 0, value: group?.maxReceiveTps, placeholder: '0',
+    help: t('In units a second. 0 means no limit. Only an operator can raise or remove the limit that an operator has set.') },
   { name: 'maxRenew', label: t('Longest processing time'), value: group && durationFlag(group.maxRenewMs), placeholder: t('default'),
     help: t('How long a push consumer may hold a message, such as 3h.') },
   { name: 'lite', label: t('Lite topics'), options: [['shared', t('shared: several subscribers')], ['exclusive', t('exclusive: one subscriber')]], value: group?.lite },
@@ -198,6 +199,6 @@ export const render = (group) => [
   h('div.halves.even', null, history('lag', t('Lag'), 'lag', 'sent'), history('age', t('Age of lag'), 'lagMs', 'nodes', duration)),
   lossesCard(group), membersCard(group), positionCards(group),
   card('settings', t('Settings'), null, facts([t('Attempts'), count(group.maxAttempts)], [t('Retry schedule'), group.retry],
-    [t('Limit on receives'), group.maxReceiveTps > 0 ? `${count(group.maxReceiveTps)} TPS` : t('none')],
+    [t('Limit on receives'), cap(group.maxReceiveTps, group)],
     [t('Longest processing time'), duration(group.maxRenewMs)], [t('Lite topics'), group.lite], [t('Created'), time(group.created)])),
 ];

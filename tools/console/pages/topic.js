@@ -3,7 +3,7 @@ import { change } from '../api.js';
 import { column, minor } from '../columns.js';
 import { ask, changedOf } from '../dialog.js';
 import { h } from '../dom.js';
-import { count, duration, durationFlag, rate, size, time } from '../format.js';
+import { cap, count, duration, durationFlag, rate, size, time } from '../format.js';
 import { loadMirror, mirrorCard } from '../mirror.js';
 import { badge, button, card, empty, facts, heading, refusalOf, tile, tiles } from '../parts.js';
 import { address, go, inInstance, view } from '../router.js';
@@ -24,7 +24,8 @@ export async function load(get) {
 export const topicFields = (topic) => [
   { name: 'queues', label: t('Queues'), type: 'number', min: topic?.queues ?? 1, value: topic?.queues, placeholder: t('default'), help: t('The number of queues can only grow.') },
   { name: 'permission', label: t('Clients may'), options: Object.entries(permissions()), value: topic?.permission },
-  { name: 'maxSendTps', label: t('Limit on sends'), type: 'number', min: 0, value: topic?.maxSendTps, placeholder: '0', help: t('In units a second. 0 means no limit.') },
+  { name: 'maxSendTps', label: t('Limit on sends'), type: 'number', min: 0, value: topic?.maxSendTps, placeholder: '0',
+    help: t('In units a second. 0 means no limit. Only an operator can raise or remove the limit that an operator has set.') },
   { name: 'retention', label: t('Retention'), value: topic && durationFlag(topic.retentionMs ?? 0),
     help: t('Older messages are removed. 0s means the retention of the instance.') },
   { name: 'liteTtl', label: t('Lite topics expire after'), value: topic && durationFlag(topic.liteTtlMs ?? 0), when: ({ type = topic?.type }) => type === 'lite',
@@ -109,7 +110,7 @@ export const render = (topic) => [
       [t('Grows by itself'), growthOf(topic)], topic.grown && [t('Last growth'), time(topic.grown)],
       topic.retentionMs > 0 && [t('Retention'), duration(topic.retentionMs)],
       [t('Clients may'), wordOf(permissions(), topic.permission)],
-      [t('Limit on sends'), topic.maxSendTps > 0 ? `${count(topic.maxSendTps)} TPS` : t('none')],
+      [t('Limit on sends'), cap(topic.maxSendTps, topic)],
       topic.liteTtlMs > 0 && [t('Lite topics expire after'), duration(topic.liteTtlMs)], [t('Created'), time(topic.created)]))),
   producersCard(topic),
   card('placement', t('Queues'), null, table({

@@ -3,8 +3,8 @@
  * each broker and each name server. */
 #include "compute/gateway/remoting/admin/remoting_admin.h"
 #include "compute/gateway/remoting/admin/remoting_wish.h"
+#include "net/proto/access_tenant.h"
 #include "net/proto/group_defaults.h"
-#include "net/proto/purge.h"
 #include "net/rpc/meta_client.h"
 
 struct changing {
@@ -72,6 +72,23 @@ static bool is_deletion(const struct changing *changing)
     return changing->type == META_TOPIC_DROP || changing->type == META_GROUP_DROP;
 }
 
+/* Only this node knows the client's address, so it checks the right `delete`. It leaves an
+ * operator's caps to the metadata service, because its view does not say who owns a cap. */
+static bool needs_delete(const struct changing *changing, const struct view_topic *topic,
+    const struct remoting_wish *wish)
+{
+    const struct view_instance *instance = request_instance(&changing->op->base);
+    const struct meta_command command = { .type = changing->type, .row = wish->row };
+    const struct access_tenant_settings stored = {
+        .instance_retention_ms = instance == NULL ? 0 : instance->retention_ms,
+        .retention_ms = topic->retention_ms,
+        .lite_ttl_ms = topic->lite_ttl_ms
+    };
+    const char *why;
+
+    return (access_tenant_needs(&stored, &command, &why) & ACCESS_TENANT_NEEDS_DELETE) != 0;
+}
+
 /* A user who may only create can repeat its request. */
 static bool check_wish(const struct changing *changing, const struct remoting_wish *wish)
 {
@@ -87,7 +104,7 @@ static bool check_wish(const struct changing *changing, const struct remoting_wi
     const struct view_topic *topic =
         is_topic ? cluster_view_topic(op->base.broker->view, op->base.grant.instance, name_of(wish))
                  : NULL;
-    if (topic != NULL && purge_is_shorter(wish->row.topic.retention_ms, topic->retention_ms) &&
+    if (topic != NULL && needs_delete(changing, topic, wish) &&
         !request_may(&op->base, ACCESS_DELETE, ACCESS_TOPIC, name_of(wish)))
         return false;
     return topic == NULL || topic_owner_group(topic->id).value == 0 ||
@@ -129,7 +146,7 @@ static void on_answer(struct meta_client_call *call)
         changing->reach = (struct cluster_view_confirm){ .done = on_reached };
         request_hold(&op->base);
         cluster_view_confirm_reach(op->base.broker->view, &changing->reach, call->answer.index);
-    } else if (call->status == STATUS_UNAUTHENTICATED) {
+    } else if (call->status == STATUS_UNAUTHENTICATED || call->status == STATUS_DENIED) {
         remoting_op_refuse(op, REMOTING_NO_PERMISSION, "%.*s", REMOTING_TEXT(text));
     } else if (outcome != STATUS_CLASS_FINAL || call->status == STATUS_CANCELLED) {
         remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
@@ -195,10 +212,11 @@ static bool depends_on_view(const struct changing *changing)
     const struct request *request = &changing->op->base;
     enum access_resource resource =
         changing->type == META_TOPIC_ENSURE ? ACCESS_TOPIC : ACCESS_GROUP;
+    const struct meta_topic *topic = &changing->wishes[0].row.topic;
     struct bytes name = name_of(&changing->wishes[0]);
 
     return changing->count > 1 || is_deletion(changing) ||
-           (resource == ACCESS_TOPIC && changing->wishes[0].row.topic.retention_ms != 0) ||
+           (resource == ACCESS_TOPIC && (topic->retention_ms != 0 || topic->lite_ttl_ms != 0)) ||
            !request_is_allowed(request, ACCESS_CREATE, resource, name) ||
            !request_is_allowed(request, ACCESS_UPDATE, resource, name);
 }

@@ -256,6 +256,19 @@ static void print_stale(const struct json_value *object)
         "READY AGE", "readyMs", cmd_group_cell_age                                                 \
     }
 
+void cmd_group_print_cap(const struct json_value *object, const char *key)
+{
+    uint64_t tps = json_get_u64(object, key, 0);
+    uint64_t operator_tps = json_get_u64(object, "operatorCap", 0);
+
+    if (tps == 0)
+        return;
+    printf("The cap of %" PRIu64 " TPS is the %s's", tps, json_get_text(object, "capOwner", ""));
+    if (operator_tps > tps)
+        printf(", below the operator's cap of %" PRIu64 " TPS", operator_tps);
+    printf(".\n");
+}
+
 static void print_group(
     struct admin *admin, const struct admin_args *args, const struct json_value *object)
 {
@@ -280,6 +293,7 @@ static void print_group(
     bool with_queues = admin_args_has(args, "topic");
 
     tool_print_table(admin, columns, object);
+    cmd_group_print_cap(object, "maxReceiveTps");
     if (topics == NULL)
         return;
     printf("\n");

@@ -116,6 +116,7 @@ static void print_settings(const struct json_value *topic)
         printf(", messages are kept for at most %s", retention);
     }
     printf("\n");
+    cmd_group_print_cap(topic, "maxSendTps");
     print_growth(topic);
     if (mirror == NULL)
         return;
