@@ -24,7 +24,7 @@ tide_test(storage_tests COST 3
     SOURCES tests/*_fixture.c tests/test_*.c core/tests/*.c journal/tests/*.c segments/tests/*.c cold/core/tests/*.c
         ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     EXCEPT tests/test_power_cut.c tests/test_repair.c tests/test_scrub.c
-    USES tide_storage tide_env_uv tide_env_sim)
+    USES tide_storage tide_sim_bucket tide_env_uv tide_env_sim)
 # With the connections to other nodes replaced.
 tide_test(storage_repair_tests
     SOURCES tests/repair_peers.c tests/segment_store_fixture.c tests/test_repair.c tests/test_scrub.c

@@ -156,6 +156,7 @@ static void client_on_row(const struct meta_row *row, void *context)
         if (!client->is_settled)
             segment_store_raise_epoch(store, row->shard.id, row->shard.epoch, row->shard.owner);
         segment_store_names_shard(store, row->shard.id, row->shard.epoch, row->shard.next_seq);
+        segment_store_names_instance(store, row->shard.id, row->shard.instance);
         if (row->shard.trim > 0)
             segment_store_trim(store, row->shard.id, row->shard.trim);
         return;

@@ -1,4 +1,5 @@
-/* See cold_cache.h. A quarter of the memory is for downloads in flight, the rest for entries. */
+/* See cold_cache.h. A quarter of the memory is for downloads in flight, the rest for entries. When
+ * those exceed it, the instance with the most bytes loses its least recently used entry. */
 #include "storage/cold/cold_cache.h"
 
 #include "storage/cold/cold_private.h"
@@ -18,11 +19,11 @@ struct cold_cache {
     struct cold *cold;
     struct mem *mem;
     struct cold_entry *entries;
-    struct cold_entry *ready;  /* the least recently used one comes first */
-    struct cold_entry *failed; /* the oldest comes first */
-    uint64_t ready_bytes, loading_bytes;
+    struct cold_entry *ready;                  /* the least recently used one comes first */
+    struct cold_entry *failed;                 /* the oldest comes first */
+    struct fair_ledger ready_bytes, downloads; /* by instance */
+    uint64_t loading_bytes;
     uint64_t ahead_bytes; /* of entries that no reader has wanted yet */
-    uint32_t download_count;
 };
 
 struct download {
@@ -30,6 +31,7 @@ struct download {
     struct s3_call call;
     struct upload upload;
     struct upload_name name;
+    struct instance_id instance;
     struct cold_entry *entries[COLD_CACHE_RUN_MAX];
     uint32_t count;
 };
@@ -51,12 +53,12 @@ static struct cold_entry *find(
     return entry;
 }
 
-static void evict_first(struct cold_cache *cache, struct cold_entry **list)
+static void evict(struct cold_cache *cache, struct cold_entry **list, struct cold_entry *entry)
 {
-    struct cold_entry *entry = *list;
-
     ASSERT(cache->entries != NULL);
-    cache->ready_bytes -= entry->state == COLD_ENTRY_READY ? entry->chunk.size_bytes : 0;
+    if (entry->state == COLD_ENTRY_READY)
+        fair_ledger_remove(
+            &cache->ready_bytes, cache->mem, entry->instance.value, entry->chunk.size_bytes);
     cache->ahead_bytes -= entry->streak == 0 ? entry->chunk.size_bytes : 0;
     DL_DELETE(*list, entry);
     HASH_DELETE(hh, cache->entries, entry);
@@ -69,10 +71,25 @@ void cold_cache_expire(struct cold_cache *cache)
     uint64_t now_ms = env_now_ms(cache->cold->env);
 
     while (cache->failed != NULL && now_ms > cache->failed->used_ms + FAILURE_MS)
-        evict_first(cache, &cache->failed);
-    while (cache->ready != NULL && (now_ms > cache->ready->used_ms + KEPT_MS ||
-                                       cache->ready_bytes > 3 * quarter_bytes(cache)))
-        evict_first(cache, &cache->ready);
+        evict(cache, &cache->failed, cache->failed);
+    while (cache->ready != NULL && now_ms > cache->ready->used_ms + KEPT_MS)
+        evict(cache, &cache->ready, cache->ready);
+    while (cache->ready_bytes.total > 3 * quarter_bytes(cache)) {
+        const struct fair_account *largest = fair_ledger_largest(&cache->ready_bytes);
+        struct cold_entry *entry;
+
+        ASSERT(largest != NULL);
+        DL_SEARCH_SCALAR(cache->ready, entry, instance.value, largest->tenant);
+        ASSERT(entry != NULL);
+        evict(cache, &cache->ready, entry);
+    }
+}
+
+bool cold_cache_is_loading_for(const struct cold_cache *cache, struct shard_id shard)
+{
+    struct instance_id instance = segment_store_shards_instance(cache->cold->store, shard);
+
+    return fair_ledger_use(&cache->downloads, instance.value, DOWNLOADS_MAX).own > 0;
 }
 
 struct cold_entry *cold_cache_use(
@@ -117,7 +134,8 @@ static void settle(struct download *download, struct cold_entry *entry)
     entry->state = COLD_ENTRY_READY;
     entry->bytes = (uint8_t *)mem_realloc(cache->mem, NULL, entry->chunk.size_bytes);
     memcpy(entry->bytes, call->data.base + position, entry->chunk.size_bytes);
-    cache->ready_bytes += entry->chunk.size_bytes;
+    fair_ledger_add(
+        &cache->ready_bytes, cache->mem, entry->instance.value, entry->chunk.size_bytes);
     DL_APPEND(cache->ready, entry);
 }
 
@@ -133,7 +151,7 @@ static void on_download(struct s3_call *call)
     for (uint32_t i = 0; i < download->count; i++)
         settle(download, download->entries[i]);
     cache->loading_bytes -= call->size_bytes;
-    cache->download_count--;
+    fair_ledger_remove(&cache->downloads, cache->mem, download->instance.value, 1);
     mem_free(cache->mem, download);
     if (is_open) {
         cold_read_resume(cache->cold);
@@ -146,10 +164,11 @@ static void download_start(struct cold_cache *cache, const struct segment *segme
     const struct cold_chunk *chunks, uint32_t number, uint32_t count)
 {
     ASSERT(count <= COLD_CACHE_RUN_MAX);
-    if (cache->download_count == DOWNLOADS_MAX || cache->loading_bytes >= quarter_bytes(cache))
+    if (cache->downloads.total == DOWNLOADS_MAX || cache->loading_bytes >= quarter_bytes(cache))
         return;
     struct download *download = (struct download *)mem_alloc(cache->mem, sizeof(*download));
     download->cache = cache;
+    download->instance = segment_store_shards_instance(cache->cold->store, segment->id.shard);
     download->upload = segment->cold.upload;
     download->name = cold_name(segment, &download->upload);
     /* A read of a damaged upload fails fast, so that its reader can skip what was given up. */
@@ -160,6 +179,7 @@ static void download_start(struct cold_cache *cache, const struct segment *segme
         struct cold_entry *entry = (struct cold_entry *)mem_alloc(cache->mem, sizeof(*entry));
 
         entry->chunk = chunks[download->count];
+        entry->instance = download->instance;
         entry->key[0] = download->upload.id;
         entry->key[1] = number + download->count;
         HASH_ADD(hh, cache->entries, key, sizeof(entry->key), entry);
@@ -168,7 +188,7 @@ static void download_start(struct cold_cache *cache, const struct segment *segme
     }
     cache->ahead_bytes += download->call.size_bytes;
     cache->loading_bytes += download->call.size_bytes;
-    cache->download_count++;
+    fair_ledger_add(&cache->downloads, cache->mem, download->instance.value, 1);
     cold_layout_key(cache->cold->cluster,
         (struct cold_key){
             download->name, number == COLD_CACHE_INDEX ? COLD_INDEX : COLD_DATA, chunks[0].object },
@@ -232,11 +252,11 @@ struct cold_cache *cold_cache_create(struct cold *cold)
 
 void cold_cache_destroy(struct cold_cache *cache)
 {
-    ASSERT(cache->download_count == 0);
+    ASSERT(cache->downloads.total == 0);
     while (cache->failed != NULL)
-        evict_first(cache, &cache->failed);
+        evict(cache, &cache->failed, cache->failed);
     while (cache->ready != NULL)
-        evict_first(cache, &cache->ready);
+        evict(cache, &cache->ready, cache->ready);
     ASSERT(cache->ahead_bytes == 0);
     mem_free(cache->mem, cache);
 }

@@ -25,6 +25,7 @@ struct cold_entry {
 
     /* private */
     uint64_t key[2];
+    struct instance_id instance;
     uint64_t used_ms;
     UT_hash_handle hh;
     struct cold_entry *prev, *next;
@@ -40,6 +41,8 @@ void cold_cache_expire(struct cold_cache *cache);
 /* Returns NULL if the chunk is not in the cache. Else it counts as wanted by a reader. */
 struct cold_entry *cold_cache_use(
     struct cold_cache *cache, const struct segment *segment, uint32_t number);
+/* Returns true if a download for the instance of this shard is in flight. */
+bool cold_cache_is_loading_for(const struct cold_cache *cache, struct shard_id shard);
 /* These begin to download what is missing, as far as the limits allow. */
 void cold_cache_load_index(struct cold_cache *cache, const struct segment *segment);
 void cold_cache_load(struct cold_cache *cache, const struct segment *segment,

@@ -209,6 +209,12 @@ void cold_read_resume(struct cold *cold)
 {
     struct cold_read *op, *next;
 
+    /* An instance without a download gets the free one, however long the others have waited. */
+    DL_FOREACH_SAFE(cold->reads, op, next)
+    {
+        if (!cold_cache_is_loading_for(cold->cache, op->range.segment.shard))
+            step(op);
+    }
     DL_FOREACH_SAFE(cold->reads, op, next)
     {
         step(op);

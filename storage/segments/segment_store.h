@@ -7,6 +7,7 @@
  * store serves. */
 #pragma once
 
+#include "base/fair_share.h"
 #include "net/proto/meta_rpc.h"
 #include "storage/core/segment_rules.h"
 #include "storage/journal/journal_restart.h"
@@ -64,6 +65,11 @@ void segment_store_move_hold(struct segment_store *store, bool is_held);
 void segment_store_names_begin(struct segment_store *store);
 void segment_store_names_shard(
     struct segment_store *store, struct shard_id shard, uint64_t epoch, uint32_t next_seq);
+/* Notes the instance of a shard that has been named. The second function returns it, or 0. */
+void segment_store_names_instance(
+    struct segment_store *store, struct shard_id shard, struct instance_id instance);
+struct instance_id segment_store_shards_instance(
+    const struct segment_store *store, struct shard_id shard);
 void segment_store_names_segment(struct segment_store *store, struct segment_id id);
 void segment_store_names_end(struct segment_store *store);
 /* Shards of deleted instances: one that is gone, the highest id of such a
@@ -174,6 +180,7 @@ struct segment_store_read {
     /* private */
     struct segment_store *store;
     struct volume *volume;
+    struct instance_id instance;
     uint64_t position, span_bytes;
     uint32_t count;
     bool is_repeated;
@@ -302,7 +309,7 @@ struct segment_store {
     struct journal_tail tail;
     struct journal_item started;
     struct segment_store_move move;
-    uint64_t reading_bytes;
+    struct fair_ledger queued, reading; /* bytes by instance, see segment_store_share.c */
     uint32_t reading_count;
     bool is_scanning; /* a whole volume, for its rows: one at a time */
     struct env_space space;

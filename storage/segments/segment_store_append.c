@@ -69,6 +69,9 @@ static void append_on_item(struct journal_item *item)
     struct segment_store_append *op = (struct segment_store_append *)item->context;
     enum status status = item->status;
 
+    if (part->charge.size_bytes > 0)
+        fair_ledger_remove(&op->store->queued, op->store->env->mem, part->charge.instance.value,
+            part->charge.size_bytes);
     /* A resend's original may have been given back. */
     if (status == STATUS_OK && item->segment->durable < part->needed &&
         item->segment->health == STORAGE_CLEAN)
@@ -111,6 +114,8 @@ void segment_store_append(struct segment_store *store, struct segment_store_appe
         store->stats.appends++;
         struct segment_limits limits = segment_store_limits(store);
         limits.is_repair = op->is_repair;
+        if (!op->is_repair && !segment_store_share_admit_append(store, part, &own->charge))
+            limits.has_queue_space = false;
         enum status status = segment_store_shards_is_deleted(store, part->segment.shard)
                                  ? STATUS_FENCED
                                  : segment_rules_append(&store->table, part, &limits, &accepted);
@@ -135,6 +140,9 @@ void segment_store_append(struct segment_store *store, struct segment_store_appe
             .done = append_on_item,
             .context = op,
         };
+        if (own->charge.size_bytes > 0)
+            fair_ledger_add(&store->queued, store->env->mem, own->charge.instance.value,
+                own->charge.size_bytes);
         op->pending_count++;
         journal_submit(&store->journal, &own->item);
     }

@@ -11,6 +11,16 @@
 
 static void group_begin(struct segment_store_list *op);
 
+static void charge(struct segment_store_list *op, uint64_t size_bytes)
+{
+    fair_ledger_add(&op->store->reading, op->store->env->mem, op->instance.value, size_bytes);
+}
+
+static void release(struct segment_store_list *op, uint64_t size_bytes)
+{
+    fair_ledger_remove(&op->store->reading, op->store->env->mem, op->instance.value, size_bytes);
+}
+
 static void on_first_read(struct segment_store_read *read)
 {
     struct segment_store_list *op = CONTAINER_OF(read, struct segment_store_list, first);
@@ -27,7 +37,7 @@ static void list_finish(struct segment_store_list *op)
 
     ASSERT(store->reading_count > 0);
     store->reading_count--;
-    store->reading_bytes -= op->answer_bytes;
+    release(op, op->answer_bytes);
     if (op->result.count == 0) {
         op->first = (struct segment_store_read){
             .request = { op->request.segment, op->request.indexes[0], 1 }, .done = on_first_read
@@ -45,7 +55,7 @@ static void list_finish(struct segment_store_list *op)
 
 static void buffer_free(struct segment_store_list *op)
 {
-    op->store->reading_bytes -= op->buffer_bytes;
+    release(op, op->buffer_bytes);
     mem_free(op->store->env->mem, op->buffer);
     op->buffer = NULL;
     op->buffer_bytes = 0;
@@ -89,14 +99,14 @@ static void plan_submit(struct segment_store_list *op, const struct read_plan *p
     struct segment_store *store = op->store;
 
     if (plan->range_count == 0 ||
-        store->reading_bytes + plan->size_bytes > store->options.read_bytes_limit) {
+        !segment_store_share_admits_read(store, op->instance, plan->size_bytes)) {
         group_end(op, false);
         return;
     }
     for (uint32_t i = 0; i < plan->range_count; i++)
         op->ranges[i] = (struct env_range){ plan->ranges[i].position, plan->ranges[i].size_bytes };
     op->buffer_bytes = plan->size_bytes;
-    store->reading_bytes += op->buffer_bytes;
+    charge(op, op->buffer_bytes);
     op->buffer =
         (uint8_t *)mem_alloc_aligned_raw(store->env->mem, op->buffer_bytes, JOURNAL_PAGE_BYTES);
     env_file_read_ranges(
@@ -137,7 +147,7 @@ static void on_blocks(struct env_req *req)
     for (i = 0; i < op->group_count && block_is_valid(op, segment, i); i++) {
         memcpy(op->answer + op->answer_bytes, op->buffer + op->places[i], op->rows[i].bytes);
         op->answer_bytes += op->rows[i].bytes;
-        op->store->reading_bytes += op->rows[i].bytes;
+        charge(op, op->rows[i].bytes);
         op->result.count++;
     }
     group_end(op, i == op->group_count);
@@ -255,6 +265,7 @@ void segment_store_list(struct segment_store *store, struct segment_store_list *
     ASSERT(op->request.count > 0);
     ASSERT(op->request.count <= STORAGE_READ_MANY_MAX);
     op->store = store;
+    op->instance = segment_store_shards_instance(store, op->request.segment.shard);
     op->result = (struct storage_read_result){ .count = 0 };
     op->answer = op->buffer = NULL;
     op->answer_bytes = op->buffer_bytes = 0;

@@ -22,6 +22,7 @@ struct segment_store_list {
 
     /* private */
     struct segment_store *store;
+    struct instance_id instance;
     uint8_t *answer;
     uint32_t answer_bytes;
     /* A group is the next blocks of the list that lie in one volume. */

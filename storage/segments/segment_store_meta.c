@@ -5,6 +5,7 @@
 
 struct segment_store_shard {
     struct shard_id id;
+    struct instance_id instance;
     uint64_t trim;
     UT_hash_handle hh;
 };
@@ -165,6 +166,23 @@ static void shard_add(struct segment_store *store, struct shard_id id)
         (struct segment_store_shard *)mem_alloc(store->env->mem, sizeof(*shard));
     shard->id = id;
     HASH_ADD(hh, store->shards, id, sizeof(shard->id), shard);
+}
+
+void segment_store_names_instance(
+    struct segment_store *store, struct shard_id shard, struct instance_id instance)
+{
+    struct segment_store_shard *named = shard_find(store, shard);
+
+    if (named != NULL)
+        named->instance = instance;
+}
+
+struct instance_id segment_store_shards_instance(
+    const struct segment_store *store, struct shard_id shard)
+{
+    const struct segment_store_shard *named = shard_find(store, shard);
+
+    return named != NULL ? named->instance : (struct instance_id){ 0 };
 }
 
 void segment_store_shards_expect(struct segment_store *store, struct segment_id id)

@@ -4,12 +4,19 @@
 #include "storage/journal/journal_space.h"
 #include "storage/segments/segment_store.h"
 
+/* What a queued append counts for its instance. */
+struct segment_store_charge {
+    struct instance_id instance;
+    uint64_t size_bytes;
+};
+
 /* One part of an append or a fence, in the journal. */
 struct segment_store_part {
     struct journal_item item;
-    uint32_t index;                 /* of the part */
-    uint64_t needed;                /* APPEND: the durable length that makes it OK */
-    struct segment_store_rows rows; /* FENCE: for the chain of an old seal */
+    uint32_t index;                     /* of the part */
+    uint64_t needed;                    /* APPEND: the durable length that makes it OK */
+    struct segment_store_rows rows;     /* FENCE: for the chain of an old seal */
+    struct segment_store_charge charge; /* APPEND */
 };
 
 /* Before start nothing is written; what was found is marked when it starts. */
@@ -17,6 +24,14 @@ static inline bool segment_store_can_write(const struct segment_store *store)
 {
     return store->state == SEGMENT_STORE_SERVING && !store->journal.is_failed;
 }
+
+/* segment_store_share.c. The caller adds what is admitted to the store's ledger. */
+bool segment_store_share_admit_append(struct segment_store *store,
+    const struct storage_append_part *part, struct segment_store_charge *out);
+bool segment_store_share_admits_read(
+    const struct segment_store *store, struct instance_id instance, uint64_t size_bytes);
+void segment_store_share_note_refused_read(
+    struct segment_store *store, struct instance_id instance);
 
 /* Loads the rows of a volume for somebody who comes again: nobody waits for it. */
 void segment_store_rows_want(struct segment_store *store, struct volume *volume);

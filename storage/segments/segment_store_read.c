@@ -6,6 +6,11 @@
 
 #define READ_SPAN_BYTES_MAX MIB(8)
 
+static void read_release(struct segment_store_read *op, uint64_t size_bytes)
+{
+    fair_ledger_remove(&op->store->reading, op->store->env->mem, op->instance.value, size_bytes);
+}
+
 static void read_finish(struct segment_store_read *op, enum status status)
 {
     struct segment_store *store = op->store;
@@ -13,7 +18,7 @@ static void read_finish(struct segment_store_read *op, enum status status)
 
     ASSERT(store->reading_count > 0);
     store->reading_count--;
-    store->reading_bytes -= op->span_bytes;
+    read_release(op, op->span_bytes);
     op->status = status;
     if (status == STATUS_OK)
         store->stats.read_bytes += op->result.blocks.size_bytes;
@@ -83,19 +88,29 @@ static void read_on_opened(struct volume_open *open)
     read_finish(op, open->status);
 }
 
+static bool is_admitted(const struct segment_store_read *op)
+{
+    return op->store->reading_count == 1 ||
+           segment_store_share_admits_read(op->store, op->instance, op->span_bytes);
+}
+
 static void read_blocks(
     struct segment_store_read *op, const struct segment *segment, const struct segment_place *first)
 {
     struct segment_store *store = op->store;
 
     read_plan(op, segment, first, op->result.durable_length);
-    if (store->reading_count > 1 &&
-        store->reading_bytes + op->span_bytes > store->options.read_bytes_limit) {
+    if (!is_admitted(op)) { /* One block may still fit into the reserve. */
+        op->count = 0;
+        read_plan(op, segment, first, op->request.index + 1);
+    }
+    if (!is_admitted(op)) {
+        segment_store_share_note_refused_read(store, op->instance);
         op->span_bytes = 0;
         read_refuse(op, STATUS_OVERLOAD);
         return;
     }
-    store->reading_bytes += op->span_bytes;
+    fair_ledger_add(&store->reading, store->env->mem, op->instance.value, op->span_bytes);
     volume_pin(op->volume);
     volume_rows_touch(op->volume);
     op->buffer =
@@ -190,6 +205,7 @@ static void read_begin(struct segment_store_read *op)
 void segment_store_read(struct segment_store *store, struct segment_store_read *op)
 {
     op->store = store;
+    op->instance = segment_store_shards_instance(store, op->request.segment.shard);
     op->result = (struct storage_read_result){ .count = 0 };
     op->buffer = NULL;
     op->count = 0;
@@ -241,7 +257,7 @@ static void read_restart(struct segment_store_read *op)
 {
     struct mem *mem = op->store->env->mem;
 
-    op->store->reading_bytes -= op->span_bytes;
+    read_release(op, op->span_bytes);
     op->span_bytes = op->count = 0;
     mem_free(mem, op->buffer);
     op->buffer = NULL;
@@ -276,7 +292,7 @@ static bool read_alone(struct segment_store_read *op, const struct segment *segm
                           (op->position - op->position % JOURNAL_PAGE_BYTES);
     op->is_repeated = op->count == 1;
     op->count = 1;
-    op->store->reading_bytes -= op->span_bytes - span_bytes;
+    read_release(op, op->span_bytes - span_bytes);
     op->span_bytes = span_bytes;
     read_submit(op);
     return true;

@@ -37,7 +37,7 @@ static void list_close(void)
 {
     segment_store_fixture_pass(&fixture, 100);
     cr_expect_eq(fixture.store->reading_count, 0);
-    cr_expect_eq(fixture.store->reading_bytes, 0);
+    cr_expect_eq(fixture.store->reading.total, 0);
     segment_store_fixture_free(&fixture);
 }
 
