@@ -60,6 +60,18 @@ void console_refuse(struct console *console, struct http_admin_request *request,
     console_answer(console, request, code, object);
 }
 
+void console_refuse_crowded(struct console *console, struct http_admin_request *request,
+    struct instance_id user, enum console_code code, const char *why)
+{
+    uint64_t count = ++console->crowded_count;
+
+    if ((count & (count - 1)) == 0) /* a line for each doubling */
+        LOG_EVENT(console->env, LOG_INFO, "instance.slowed",
+            "budget=console instance=%llu count=%llu", (unsigned long long)user.value,
+            (unsigned long long)count);
+    console_refuse(console, request, code, why);
+}
+
 void console_refuse_unreadable(struct console *console, struct http_admin_request *request)
 {
     console_refuse(
@@ -228,10 +240,10 @@ static void serve(struct console *console, struct http_admin_request *request,
         status = console_rows_capacity(console, &row.instance, &value);
         break;
     case CONSOLE_USAGE:
-        console_usage(console, request, &row.instance);
+        console_usage(console, request, user, &row.instance);
         return;
     case CONSOLE_BILL:
-        console_bill(console, request, &row.instance);
+        console_bill(console, request, user, &row.instance);
         return;
     }
     if (status == STATUS_OK) {
@@ -359,6 +371,7 @@ struct console *console_create(struct metadata_node *voter,
     console->voter = voter;
     console->config = options->config;
     console->runner = runner;
+    console->share.mem = console->env->mem;
     seal_key_draw(console->env, &console->process_key);
     arena_init(&console->arena, console->env->mem, ARENA_BYTES);
     peers_init(&console->voters, options, TLS_ROLE_META);
@@ -379,7 +392,8 @@ static void on_stores_closed(void *context)
     void (*closed)(void *context) = console->closed;
     void *closed_context = console->closed_context;
 
-    ASSERT(console->waiting_count == 0);
+    ASSERT(console->waiting.total == 0);
+    console_share_deinit(&console->share);
     mem_free(console->env->mem, console->health);
     arena_deinit(&console->arena);
     explicit_bzero(console->password, sizeof(console->password));

@@ -13,11 +13,18 @@
 #define UNSETTLED_MAX 4u
 #define ARENA_BYTES   (1u << 20)
 
-bool console_wait_admit(struct console *console, struct http_admin_request *request)
+bool console_wait_admit(
+    struct console *console, struct http_admin_request *request, struct instance_id user)
 {
-    if (console->waiting_count < WAITING_MAX)
+    struct fair_use use = fair_ledger_use(&console->waiting, user.value, WAITING_MAX);
+
+    if (user.value != 0)
+        console_share_note_request(&console->share, user.value, env_now_ms(console->env));
+    if (user.value == 0 ? use.total < use.limit
+                        : console_share_admits(&console->share, user.value, use))
         return true;
-    console_refuse(console, request, CONSOLE_UNAVAILABLE, "too many requests wait for other nodes");
+    console_refuse_crowded(
+        console, request, user, CONSOLE_UNAVAILABLE, "too many requests wait for other nodes");
     return false;
 }
 
@@ -26,19 +33,18 @@ static void wait_on_cancel(struct http_admin_request *request)
     ((struct console_wait *)request->context)->request = NULL;
 }
 
-void console_wait_begin(
-    struct console *console, struct http_admin_request *request, struct console_wait *wait)
+void console_wait_begin(struct console *console, struct http_admin_request *request,
+    struct instance_id user, struct console_wait *wait)
 {
-    *wait = (struct console_wait){ console, request };
+    *wait = (struct console_wait){ console, request, user };
     request->context = wait;
     request->on_cancel = wait_on_cancel;
-    console->waiting_count++;
+    fair_ledger_add(&console->waiting, console->env->mem, user.value, 1);
 }
 
 struct http_admin_request *console_wait_end(struct console_wait *wait)
 {
-    ASSERT(wait->console->waiting_count > 0);
-    wait->console->waiting_count--;
+    fair_ledger_remove(&wait->console->waiting, wait->console->env->mem, wait->user.value, 1);
     return wait->request;
 }
 
@@ -93,7 +99,7 @@ static void on_answer(struct rpc_call *call)
 }
 
 void console_usage(struct console *console, struct http_admin_request *request,
-    const struct meta_instance *instance)
+    struct instance_id user, const struct meta_instance *instance)
 {
     uint8_t payload[16];
     struct writer out = writer_make(payload, sizeof(payload));
@@ -110,10 +116,10 @@ void console_usage(struct console *console, struct http_admin_request *request,
             "no metadata node leads, and only a leader counts the traffic");
         return;
     }
-    if (!console_wait_admit(console, request))
+    if (!console_wait_admit(console, request, user))
         return;
     struct usage_request *op = (struct usage_request *)mem_alloc(console->env->mem, sizeof(*op));
-    console_wait_begin(console, request, &op->wait);
+    console_wait_begin(console, request, user, &op->wait);
     op->second_count = second_count;
     op->object = api_json_usage(instance);
     writer_u64_le(&out, instance->id.value);
@@ -279,11 +285,11 @@ static MUST_USE enum status draft_read(struct console *console, struct draft *dr
 }
 
 void console_bill(struct console *console, struct http_admin_request *request,
-    const struct meta_instance *instance)
+    struct instance_id user, const struct meta_instance *instance)
 {
     struct mem *mem = console->env->mem;
 
-    if (!console_wait_admit(console, request))
+    if (!console_wait_admit(console, request, user))
         return;
     struct draft *draft = (struct draft *)mem_alloc(mem, sizeof(*draft));
     draft->instance = instance->id;
@@ -291,7 +297,7 @@ void console_bill(struct console *console, struct http_admin_request *request,
     arena_init(&draft->arena, mem, ARENA_BYTES);
     enum status status = draft_read(console, draft);
     if (status == STATUS_OK) {
-        console_wait_begin(console, request, &draft->wait);
+        console_wait_begin(console, request, user, &draft->wait);
         owners_ask(draft);
         draft_step(draft);
         return;

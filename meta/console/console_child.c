@@ -7,7 +7,8 @@
  * A job is queued until there is a free slot for it. The users of one instance count as one login,
  * because they can create further users. One login cannot take all slots, and neither can all
  * tenants together. Live tails, which mostly wait, cannot take all slots of a login or of the node.
- */
+ * The tenants divide their slots and their part of the queue by console_share.h, and a free slot
+ * goes to the login that holds least. */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
@@ -207,14 +208,24 @@ static struct job_counts jobs_count(const struct console_job *job, bool is_runni
     return counts;
 }
 
+static bool is_within_share(
+    const struct console_job *job, uint64_t limit, uint32_t total_count, uint32_t own_count)
+{
+    return job->tenant.value == 0 || console_share_admits(&job->console->share, job->tenant.value,
+                                         (struct fair_use){ limit, total_count, own_count });
+}
+
 static bool job_may_run(const struct console_job *job)
 {
     struct job_counts running = jobs_count(job, true);
     uint64_t limit = job->console->config->console_processes;
 
-    return running.all < limit && running.of_login < limit / 2 &&
-           (job->tenant.value == 0 || running.of_tenants < limit - 1) &&
-           (!job->is_tail || (running.tails < limit / 2 && running.tails_of_login < limit / 4));
+    if (running.all >= limit || running.of_login >= limit / 2 ||
+        !is_within_share(job, limit - 1, running.of_tenants, running.of_login))
+        return false;
+    return !job->is_tail ||
+           (running.tails < limit / 2 && running.tails_of_login < limit / 4 &&
+               is_within_share(job, limit / 2, running.tails, running.tails_of_login));
 }
 
 static bool job_may_wait(const struct console_job *job)
@@ -222,7 +233,26 @@ static bool job_may_wait(const struct console_job *job)
     struct job_counts queued = jobs_count(job, false);
 
     return queued.all < QUEUED_MAX && queued.of_login < QUEUED_MAX / 4 &&
-           (job->tenant.value == 0 || queued.of_tenants < QUEUED_MAX / 4 * 3);
+           is_within_share(job, QUEUED_MAX / 4 * 3, queued.of_tenants, queued.of_login);
+}
+
+/* Returns the oldest job that may run, among those of the logins that hold least, or NULL. */
+static struct console_job *job_next(const struct console *console)
+{
+    struct console_job *best = NULL;
+    uint64_t best_own = UINT64_MAX;
+
+    for (struct console_job *job = console->jobs; job != NULL; job = job->next) {
+        if (job->is_running || !job_may_run(job))
+            continue;
+        uint64_t own =
+            console_share_own(&console->share, job->tenant.value, jobs_count(job, true).of_login);
+        if (own < best_own) {
+            best = job;
+            best_own = own;
+        }
+    }
+    return best;
 }
 
 static void job_destroy(struct console_job *job)
@@ -264,7 +294,7 @@ static void job_start(struct console_job *job)
 
 static void job_on_done(struct child *child)
 {
-    struct console_job *job = CONTAINER_OF(child, struct console_job, child), *next;
+    struct console_job *job = CONTAINER_OF(child, struct console_job, child);
     struct console *console = job->console;
 
     if (job->request != NULL && job->request->is_secure)
@@ -273,11 +303,8 @@ static void job_on_done(struct child *child)
     if (job->request != NULL)
         job_answer(job);
     job_destroy(job);
-    for (job = console->jobs; job != NULL; job = next) {
-        next = job->next;
-        if (!job->is_running && job_may_run(job))
-            job_start(job);
-    }
+    while ((job = job_next(console)) != NULL)
+        job_start(job);
     console_close_step(console);
 }
 
@@ -305,13 +332,15 @@ void console_child_ask(struct console *console, struct http_admin_request *reque
     job->is_tail = last != NULL && strcmp(last, "/tail") == 0;
     job->is_change = strcmp(request->method, "GET") != 0;
     (void)text_copy(job->actor, sizeof(job->actor), bytes_from_text(actor));
+    if (tenant.value != 0)
+        console_share_note_request(&console->share, tenant.value, env_now_ms(console->env));
     bool may_run = job_may_run(job), may_wait = job_may_wait(job);
     DL_APPEND(console->jobs, job);
     if (job->head == NULL) {
         console_refuse(console, request, CONSOLE_BAD_REQUEST,
             "the URL has a parameter twice, or text that is not UTF-8");
     } else if (!may_run && !may_wait) {
-        console_refuse(console, request, CONSOLE_TOO_MANY,
+        console_refuse_crowded(console, request, tenant, CONSOLE_TOO_MANY,
             "too many requests are waiting at this metadata node: try again in a few seconds");
     } else if (addresses_find(job) != STATUS_OK) {
         console_refuse_unreadable(console, request);

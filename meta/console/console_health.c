@@ -9,7 +9,6 @@
 
 struct health_request {
     struct console_wait wait;
-    struct instance_id user;
     struct health_request *next;
 };
 
@@ -63,7 +62,7 @@ static void round_end(struct console *console)
 
         health->waiting = waiting->next;
         if (request != NULL)
-            answer(console, request, waiting->user);
+            answer(console, request, waiting->wait.user);
         arena_reset(&console->arena);
         mem_free(console->env->mem, waiting);
     }
@@ -141,11 +140,10 @@ void console_health(
     }
     if (health->call_count == 0) {
         answer(console, request, user);
-    } else if (console_wait_admit(console, request)) {
+    } else if (console_wait_admit(console, request, user)) {
         struct health_request *waiting = (struct health_request *)mem_alloc(mem, sizeof(*waiting));
 
-        console_wait_begin(console, request, &waiting->wait);
-        waiting->user = user;
+        console_wait_begin(console, request, user, &waiting->wait);
         waiting->next = health->waiting;
         health->waiting = waiting;
     }

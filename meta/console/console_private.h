@@ -4,6 +4,7 @@
 #include "meta/console/api_json.h"
 #include "meta/console/console.h"
 #include "meta/console/console_access.h"
+#include "meta/console/console_share.h"
 #include "meta/console/console_token.h"
 #include "meta/state/store/store.h"
 #include "net/rpc/rpc_peers.h"
@@ -36,7 +37,9 @@ struct console {
     struct console_health *health; /* NULL until it is first asked for */
     struct console_debts debts;
     uint64_t failed_login_count;
-    uint32_t waiting_count; /* requests that wait for other nodes */
+    struct console_share share;
+    uint64_t crowded_count;     /* requests that were refused for lack of a slot */
+    struct fair_ledger waiting; /* requests that wait for other nodes, by the sender's instance */
     struct child_runner runner;
     struct console_job *jobs; /* requests for a child, running or queued, oldest first */
     uint64_t failed_child_count;
@@ -54,6 +57,9 @@ void console_answer(struct console *console, struct http_admin_request *request,
     enum console_code code, struct json_value *value);
 void console_refuse(struct console *console, struct http_admin_request *request,
     enum console_code code, const char *why);
+/* Refuses a request for which there is no slot, and tells the operator. */
+void console_refuse_crowded(struct console *console, struct http_admin_request *request,
+    struct instance_id user, enum console_code code, const char *why);
 void console_refuse_unreadable(struct console *console, struct http_admin_request *request);
 
 /* The sender of a request. */
@@ -87,11 +93,13 @@ MUST_USE enum status console_rows_capacity(
 struct console_wait {
     struct console *console;
     struct http_admin_request *request; /* NULL: its port has closed */
+    struct instance_id user;
 };
-/* False: too many wait, and the request was refused. */
-bool console_wait_admit(struct console *console, struct http_admin_request *request);
-void console_wait_begin(
-    struct console *console, struct http_admin_request *request, struct console_wait *wait);
+/* False: too many wait, and the request was refused. `user` is 0 for an operator. */
+bool console_wait_admit(
+    struct console *console, struct http_admin_request *request, struct instance_id user);
+void console_wait_begin(struct console *console, struct http_admin_request *request,
+    struct instance_id user, struct console_wait *wait);
 /* The request, which the caller answers now; NULL: its port has closed. */
 struct http_admin_request *console_wait_end(struct console_wait *wait);
 /* It sets the deadline. `done` comes once, never inside this call. */
@@ -99,9 +107,9 @@ void console_node_call(struct console *console, const struct meta_node *node, st
     uint64_t timeout_ns);
 /* These end the request, now or later. The last one is in console_health.c. */
 void console_usage(struct console *console, struct http_admin_request *request,
-    const struct meta_instance *instance);
+    struct instance_id user, const struct meta_instance *instance);
 void console_bill(struct console *console, struct http_admin_request *request,
-    const struct meta_instance *instance);
+    struct instance_id user, const struct meta_instance *instance);
 void console_health(
     struct console *console, struct http_admin_request *request, struct instance_id user);
 

@@ -280,10 +280,10 @@ Test(console_child, no_login_takes_all_slots)
     cr_expect_eq(flood(TOPICS, "AK0"), 8 + 16);
     cr_expect_eq(started_count, 8);
     cr_expect_eq(flood(TOPICS, "AK4"), 0, "it belongs to the same instance");
-    cr_expect_eq(flood(TOPICS, "AK1"), 7 + 16);
-    cr_expect_eq(flood(TOPICS, "AK2"), 16);
-    cr_expect_eq(flood(TOPICS, "AK3"), 0);
-    cr_expect_eq(flood(TOPICS, NULL), 1 + 16, "an operator still has a slot");
+    cr_expect_eq(flood(TOPICS, "AK1"), 3 + 14);
+    cr_expect_eq(flood(TOPICS, "AK2"), 1 + 4);
+    cr_expect_eq(flood(TOPICS, "AK3"), 1 + 2, "a further tenant starts at once");
+    cr_expect_eq(flood(TOPICS, NULL), 3 + 16, "an operator still has a slot");
     cr_expect_eq(started_count, 16);
     cr_expect_eq(end_child(STATUS_OK, FINE, 1), 200);
     cr_expect_eq(started_count, 17, "one queued request takes the free slot");
@@ -293,9 +293,42 @@ Test(console_child, a_setting_lowers_the_number_of_children)
 {
     fixture.config.console_processes = 4;
     cr_expect_eq(flood(TOPICS, "AK0"), 2 + 16);
-    cr_expect_eq(flood(TOPICS, "AK1"), 1 + 16);
-    cr_expect_eq(flood(TOPICS, "AK2"), 16);
+    cr_expect_eq(flood(TOPICS, "AK1"), 1 + 14);
+    cr_expect_eq(flood(TOPICS, "AK2"), 4);
     cr_expect_eq(started_count, 3);
+}
+
+Test(console_child, a_quiet_tenant_gets_the_next_free_slot)
+{
+    fixture.config.console_processes = 4;
+    (void)flood(TOPICS, "AK0");
+    (void)flood(TOPICS, "AK1");
+    for (unsigned i = 0; i < 15; i++)
+        (void)ask(of_page("GET", TOPICS, "AK2"));
+    cr_assert_eq(ask(of_page("GET", TOPICS, "AK3")), WAITS);
+    cr_expect_eq(end_child(STATUS_OK, FINE, 1), 200);
+    cr_expect_not_null(strstr(input, "AK3"), "%s", input);
+}
+
+Test(console_child, greedy_tails_leave_room_for_a_quiet_tenants_tail)
+{
+    (void)flood(TOPICS "/a/tail", "AK0");
+    (void)flood(TOPICS "/a/tail", "AK1");
+    cr_expect_eq(started_count, 4 + 2);
+    cr_assert_eq(ask(of_page("GET", TOPICS "/a/tail", "AK2")), WAITS);
+    cr_expect_eq(started_count, 4 + 2 + 1);
+}
+
+Test(console_child, greedy_tenants_leave_calls_to_other_nodes_for_a_quiet_one)
+{
+    const bool never = false;
+
+    cr_assert_not(env_sim_run_while_not(fixture.world, &never, 1000000000u));
+    for (unsigned i = 0; i < 70; i++)
+        (void)ask(of_page("GET", "/api/v1/instances/shop/usage", "AK0"));
+    cr_expect_eq(port_fixture.code, 503);
+    cr_expect_eq(console->waiting.total, 32);
+    cr_expect_eq(ask(of_page("GET", "/api/v1/instances/second/usage", "AK1")), WAITS);
 }
 
 Test(console_child, live_tails_leave_slots_for_other_requests)
