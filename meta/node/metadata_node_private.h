@@ -1,6 +1,7 @@
 /* What the files of the metadata node share: the node itself. */
 #pragma once
 
+#include "base/fair_share.h"
 #include "base/metrics.h"
 #include "meta/security/authority.h"
 #include "meta/billing/biller.h"
@@ -60,7 +61,9 @@ struct service_commands {
     struct service_command *waiting; /* of those: applied, but the nodes have not seen them */
     struct env_timer wait_timer;
     uint32_t capping_count; /* of those: an operator's that carry a cap, until they are applied */
-    uint64_t refused_count; /* a metric, as the next */
+    struct fair_ledger tenants; /* of those: the tenants', by instance */
+    uint64_t over_share_count;  /* commands of tenants that were refused for their share */
+    uint64_t refused_count;     /* a metric, as the next */
     struct metric_histogram request_time;
 };
 

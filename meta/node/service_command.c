@@ -8,6 +8,8 @@
 #include "meta/state/fsm_text.h"
 
 #define REQUESTS_MAX 2048
+/* The other half is kept for failovers and operators. */
+#define TENANT_REQUESTS_MAX (REQUESTS_MAX / 2)
 
 /* A command that came by rpc. */
 struct service_command {
@@ -15,6 +17,7 @@ struct service_command {
     struct metadata_node *node;
     struct rpc_request *rpc;
     uint64_t begun_ns;
+    struct instance_id tenant; /* 0: no tenant has sent it */
     bool is_cancelled, is_capping;
     uint8_t *answer; /* a copy while it waits for the nodes; else NULL */
     uint64_t until_ns;
@@ -44,6 +47,31 @@ static bool would_miss_cap(const struct metadata_node *node, const struct meta_c
            fsm_tenant_is_sender(command);
 }
 
+static struct instance_id tenant_of(const struct meta_command *command)
+{
+    if (command->row.table == META_TABLE_INSTANCE && command->type == META_INSTANCE_TUNE)
+        return command->row.instance.id;
+    return fsm_tenant_is_sender(command) || meta_actor_is_tenant(command->actor)
+               ? meta_row_instance(&command->row)
+               : (struct instance_id){ 0 };
+}
+
+static bool is_within_share(struct metadata_node *node, struct instance_id tenant)
+{
+    struct service_commands *commands = &node->commands;
+
+    if (tenant.value == 0 ||
+        fair_share_admits(
+            fair_ledger_use(&commands->tenants, tenant.value, TENANT_REQUESTS_MAX), 1))
+        return true;
+    uint64_t count = ++commands->over_share_count;
+    if ((count & (count - 1)) == 0) /* a line for each doubling */
+        LOG_EVENT(node->env, LOG_INFO, "instance.slowed",
+            "budget=commands instance=%llu count=%llu", (unsigned long long)tenant.value,
+            (unsigned long long)count);
+    return false;
+}
+
 /* Not OK: refused, and *why is the sentence. */
 static MUST_USE enum status decode(
     struct metadata_node *node, struct rpc_request *rpc, struct meta_command *out, const char **why)
@@ -63,6 +91,9 @@ static MUST_USE enum status decode(
     TRY(status);
     if (reader_left(&in) != 0)
         return STATUS_INVALID;
+    *why = "this instance has too many changes in progress";
+    if (!is_within_share(node, tenant_of(out)))
+        return STATUS_OVERLOAD;
     *why = witnesses_refusal(&node->witnesses, out);
     if (*why != NULL && leader_lookup_leads(node))
         return STATUS_UNAVAILABLE;
@@ -99,6 +130,9 @@ void service_command_on_request(struct rpc_request *rpc, void *context)
     rpc->context = request;
     rpc->on_cancel = request_on_cancel;
     node->commands.request_count++;
+    request->tenant = tenant_of(&command);
+    fair_ledger_add(
+        &node->commands.tenants, node->env->mem, request->tenant.value, request->tenant.value != 0);
     request->is_capping = sets_operator_cap(&command);
     node->commands.capping_count += request->is_capping;
     /* An instance's deletion is submitted a little later, when its last hour is billed. */
@@ -217,6 +251,8 @@ static void answer(struct service_command *request)
         answer_text(request->rpc, op->status, op->why == NULL ? status_text(op->status) : op->why);
     ASSERT(node->commands.request_count > 0);
     node->commands.request_count--;
+    fair_ledger_remove(
+        &node->commands.tenants, node->env->mem, request->tenant.value, request->tenant.value != 0);
     mem_free(node->env->mem, request->answer);
     mem_free(node->env->mem, request);
 }

@@ -63,13 +63,19 @@ static MUST_USE enum status drop_oldest(struct store *store, uint64_t kind, uint
     return store_item_put(store, kind, key, BYTES_NONE);
 }
 
-/* Counts one more record of the ring, or drops its oldest. */
+/* Counts one more record of the ring. A full ring first drops some. */
 static MUST_USE enum status make_space(
-    struct store *store, enum events_ring ring, uint16_t new_type, uint32_t *count)
+    struct fsm_call *call, enum events_ring ring, uint16_t new_type, uint32_t *count)
 {
-    if (*count >= events_ring_limit(ring))
-        return drop_oldest(store, audit_ring_kind(ring), new_type);
-    ++*count;
+    bool tenants_fill_it = ring == EVENTS_USERS || ring == EVENTS_PASSING || ring == EVENTS_SCALING;
+    uint32_t dropped_count = 0;
+
+    if (*count >= events_ring_limit(ring)) {
+        if (call->format < FORMAT_TENANTS || !tenants_fill_it)
+            return drop_oldest(call->store, audit_ring_kind(ring), new_type);
+        TRY(fsm_evict_records(call, audit_ring_kind(ring), new_type == SEND_TYPE, &dropped_count));
+    }
+    *count = *count - dropped_count + 1;
     return STATUS_OK;
 }
 
@@ -86,7 +92,7 @@ static MUST_USE enum status make_space_for_users(struct fsm_call *call, uint16_t
         return status;
     if (status == STATUS_OK && reader_u32_le(&stored, &count) != STATUS_OK)
         return STATUS_CORRUPT;
-    TRY(make_space(call->store, EVENTS_USERS, new_type, &count));
+    TRY(make_space(call, EVENTS_USERS, new_type, &count));
     writer_u32_le(&out, count);
     return store_item_put(call->store, STORE_KIND_EVENTS_HEAD, USERS_KEY, writer_slice(&out));
 }
@@ -108,7 +114,7 @@ static MUST_USE enum status add(struct fsm_call *call, struct events_record reco
     if (ring == EVENTS_USERS)
         TRY(make_space_for_users(call, record.type));
     else
-        TRY(make_space(call->store, ring, record.type, &head.counts[ring]));
+        TRY(make_space(call, ring, record.type, &head.counts[ring]));
     record.key = ++head.key;
     record.time_ms = call->command->time_ms;
     record.index = call->index;

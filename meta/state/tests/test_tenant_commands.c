@@ -1,5 +1,6 @@
 /* Goal: what the leader decides about a tenant's command before it proposes it. Method: a node in
  * the simulated backend, and commands that arrive together. */
+#include "base/text.h"
 #include "meta/node/metadata_node_private.h"
 #include "meta/tests/meta_desk.h"
 
@@ -67,4 +68,26 @@ Test(tenant_commands, a_stale_row_does_not_follow_a_new_cap_into_the_log)
     call_begin(&fixture, &stale, META_COMMAND);
     cr_expect_eq(call_wait(&fixture, &cap), STATUS_OK);
     cr_expect_eq(call_wait(&fixture, &stale), STATUS_DENIED);
+}
+
+Test(tenant_commands, a_greedy_instance_gets_a_share_of_the_commands_in_progress)
+{
+    static struct call calls[1000];
+    static char names[ARRAY_COUNT(calls)][16];
+    struct call *quiet = &calls[ARRAY_COUNT(calls) - 1];
+    uint32_t most_count = 0;
+
+    for (unsigned i = 0; i < ARRAY_COUNT(calls); i++) {
+        (void)text_format(names[i], sizeof(names[i]), "group-%u", i);
+        calls[i].meta.command = meta_fixture_group(&calls[i] == quiet ? 2 : 1, names[i]);
+        call_begin(&fixture, &calls[i], META_COMMAND);
+    }
+    while (!quiet->is_done && env_sim_step(fixture.world))
+        most_count = u32_max(most_count, fixture.voter->commands.request_count);
+    cr_expect_eq(quiet->meta.status, STATUS_OK);
+    cr_expect_eq(most_count, 512 + 1, "half of the tenants' half, and the quiet one's");
+    for (unsigned i = 0; i < ARRAY_COUNT(calls); i++)
+        cr_expect_eq(call_wait(&fixture, &calls[i]), STATUS_OK, "a refused command is retried");
+    cr_expect_gt(fixture.voter->commands.over_share_count, 0);
+    cr_expect_eq(fixture.voter->commands.tenants.total, 0);
 }
