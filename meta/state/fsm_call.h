@@ -65,7 +65,7 @@ struct bytes fsm_remembered_payload(struct bytes remembered);
 /* Runs a command, and records what it changed in the cluster's life, and who asked for it. */
 MUST_USE enum status fsm_events_around(
     struct fsm_call *call, enum status (*run)(struct fsm_call *call));
-/* Drops some records of the full ring that has this kind of items, and returns their number in *out.
+/* Drops some records of the full ring with this kind of items, and puts their number in *out.
  * If `is_for_send`, it drops only records of sends, provided that the largest instance has one. */
 MUST_USE enum status fsm_evict_records(
     struct fsm_call *call, uint64_t kind, bool is_for_send, uint32_t *out);

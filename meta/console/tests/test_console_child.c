@@ -310,7 +310,7 @@ Test(console_child, a_quiet_tenant_gets_the_next_free_slot)
     cr_expect_not_null(strstr(input, "AK3"), "%s", input);
 }
 
-Test(console_child, greedy_tails_leave_room_for_a_quiet_tenants_tail)
+Test(console_child, greedy_tails_leave_space_for_a_quiet_tenants_tail)
 {
     (void)flood(TOPICS "/a/tail", "AK0");
     (void)flood(TOPICS "/a/tail", "AK1");

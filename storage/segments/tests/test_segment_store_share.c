@@ -1,4 +1,4 @@
-/* Goal: greedy instances leave room in the append queue and the read budget for a quiet one.
+/* Goal: greedy instances leave space in the append queue and the read budget for a quiet one.
  * Method: they submit more than fits while the disk has no turn. Instance n has shard n. */
 #include <criterion/criterion.h>
 
@@ -65,7 +65,7 @@ Test(segment_store_share, one_instance_gets_half_of_the_queue)
     cr_expect_geq((uint64_t)append_beside(1) * BLOCK_BYTES, MIB(2));
 }
 
-Test(segment_store_share, a_hundred_instances_leave_room_in_the_queue)
+Test(segment_store_share, a_hundred_instances_leave_space_in_the_queue)
 {
     (void)append_beside(GREEDY_MAX);
 }
@@ -99,12 +99,12 @@ static uint32_t read_beside(uint32_t greedy_count)
     return reads[REQUESTS_MAX].result.count;
 }
 
-Test(segment_store_share, one_reader_leaves_room_for_a_whole_read)
+Test(segment_store_share, one_reader_leaves_space_for_a_whole_read)
 {
     cr_expect_eq(read_beside(1), 6);
 }
 
-Test(segment_store_share, a_hundred_readers_leave_room_for_one_block)
+Test(segment_store_share, a_hundred_readers_leave_space_for_one_block)
 {
     cr_expect_eq(read_beside(GREEDY_MAX), 1);
 }
