@@ -22,6 +22,8 @@
 /* Large answers that wait for slow readers share a budget too. */
 #define ADMIN_ANSWERS_BYTES_MAX  (32u << 20)
 #define ADMIN_ANSWER_SMALL_BYTES (256u << 10)
+/* With more connections than this, each one is closed after its answer. */
+#define ADMIN_KEPT_CONNECTIONS_MAX 48u
 
 static const char HELP[] = "TideMQ admin pages: /metrics /healthz /readyz\n";
 
@@ -306,6 +308,16 @@ void http_admin_arguments(
         page->connection, MHD_GET_ARGUMENT_KIND, admin_on_argument, &visitor);
 }
 
+/* Idle browsers must leave connections for probes, and at the port with TLS for other tenants. */
+static bool keeps_connections(const struct http_admin *admin)
+{
+    if (!admin->is_secure)
+        return false;
+    const union MHD_DaemonInfo *info =
+        MHD_get_daemon_info(admin->daemon, MHD_DAEMON_INFO_CURRENT_CONNECTIONS);
+    return info != NULL && info->num_connections <= ADMIN_KEPT_CONNECTIONS_MAX;
+}
+
 void http_admin_answer(struct http_admin_request *request, unsigned code, const char *type,
     struct bytes body, const char *const *headers)
 {
@@ -329,8 +341,7 @@ void http_admin_answer(struct http_admin_request *request, unsigned code, const 
         type, body, page->is_scrape ? MHD_RESPMEM_PERSISTENT : MHD_RESPMEM_MUST_COPY);
     for (; page->response != NULL && *headers != NULL; headers += 2)
         (void)MHD_add_response_header(page->response, headers[0], headers[1]);
-    if (page->response != NULL &&
-        !admin->is_secure) /* idle browsers leave connections for probes */
+    if (page->response != NULL && !keeps_connections(admin))
         (void)MHD_add_response_header(page->response, MHD_HTTP_HEADER_CONNECTION, "close");
     if (!page->is_waiting)
         return;

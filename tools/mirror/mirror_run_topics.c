@@ -149,7 +149,7 @@ static bool topic_update(struct mirror_run *run, const struct mirror_picture *pi
         *is_changed = true;
     }
     if (!is_reshaped && wanted.permission == row->permission &&
-        wanted.max_send_tps == row->max_send_tps)
+        wanted.max_send_tps == row->max_send_tps && wanted.cap_ceiling == row->cap_ceiling)
         return true;
     if (!(is_reshaped ? mirror_target_topic_reshape(run->target, row, &wanted, problem)
                       : mirror_target_topic_update(run->target, row, &wanted, problem)))
@@ -175,6 +175,7 @@ static bool lite_follow(struct mirror_run *run, const struct mirror_picture *pic
         .queue_count = lite->settings.queue_count,
         .ordered_queue_count = lite->settings.ordered_queue_count,
         .max_send_tps = lite->settings.max_send_tps,
+        .cap_ceiling = mirror_target_ceiling(run->target, lite->settings.cap_ceiling),
         .growth = lite->settings.growth,
         .retention_ms = lite->settings.retention_ms,
         .lite_ttl_ms = lite->settings.lite_ttl_ms };
@@ -186,6 +187,7 @@ static bool lite_follow(struct mirror_run *run, const struct mirror_picture *pic
         is_fine = empty_replace(run->target, row, &wanted, &is_made, problem);
     if (is_fine && !is_made && row != NULL && row->type == META_TOPIC_LITE &&
         (row->permission != wanted.permission || row->max_send_tps != wanted.max_send_tps ||
+            row->cap_ceiling != wanted.cap_ceiling ||
             (wanted.growth != META_GROWTH_UNSET && row->growth != wanted.growth) ||
             row->retention_ms != wanted.retention_ms || row->lite_ttl_ms != wanted.lite_ttl_ms ||
             row->queue_count < wanted.queue_count))

@@ -312,6 +312,7 @@ bool mirror_target_topic_row(const struct mirror_target *target, const struct mi
         .queue_count = source->queue_count,
         .write_queue_count = mirror_target_has_settings(target) ? settings->write_queue_count : 0,
         .max_send_tps = settings->max_send_tps,
+        .cap_ceiling = mirror_target_ceiling(target, settings->cap_ceiling),
         .ordered_queue_count = settings->ordered_queue_count,
         .mirror = META_MIRROR_FOLLOWING,
         .mirror_source = identity,
@@ -373,7 +374,8 @@ bool mirror_target_topic_update(struct mirror_target *target, const struct meta_
     struct meta_topic update = { .instance = target->instance,
         .name = row->name,
         .permission = wanted->permission,
-        .max_send_tps = wanted->max_send_tps != 0 ? wanted->max_send_tps : CAPACITY_TPS_NONE };
+        .max_send_tps = wanted->max_send_tps != 0 ? wanted->max_send_tps : CAPACITY_TPS_NONE,
+        .cap_ceiling = wanted->cap_ceiling };
 
     if (row->type == META_TOPIC_LITE) {
         update.queue_count = u32_max(wanted->queue_count, row->queue_count);
@@ -416,6 +418,7 @@ static struct meta_command group_command(const struct mirror_target *target,
     row->id.value = 0;
     row->number = 0;
     row->mirror_id = 0;
+    row->cap_ceiling = mirror_target_ceiling(target, row->cap_ceiling);
     row->instance = target->instance;
     row->name = source->name;
     row->is_paused = row->is_paused && mirror_target_has_settings(target);
@@ -454,6 +457,7 @@ bool mirror_target_group_update(struct mirror_target *target, const struct meta_
         row->retry == wanted->retry && row->retry_fixed_ms == wanted->retry_fixed_ms &&
         row->max_renew_ms == wanted->max_renew_ms &&
         row->max_receive_tps == wanted->max_receive_tps &&
+        row->cap_ceiling == command.row.group.cap_ceiling &&
         row->is_lite_exclusive == wanted->is_lite_exclusive)
         return true;
     return command_run(target, &command, problem);
@@ -486,6 +490,11 @@ bool mirror_target_has_settings(const struct mirror_target *target)
     const struct meta_row *row = admin_view_next(&target->meta->view, META_TABLE_CLUSTER, NULL);
 
     return row != NULL && row->cluster.format >= FORMAT_SETTINGS;
+}
+
+uint32_t mirror_target_ceiling(const struct mirror_target *target, uint32_t cap_ceiling)
+{
+    return admin_view_format(&target->meta->view) >= FORMAT_TENANTS ? cap_ceiling : 0;
 }
 
 bool mirror_target_can_grow(const struct mirror_target *target)

@@ -92,6 +92,8 @@ bool mirror_target_group_update(struct mirror_target *target, const struct meta_
 bool mirror_target_has_settings(const struct mirror_target *target);
 /* Returns true if the target has format 19. */
 bool mirror_target_can_grow(const struct mirror_target *target);
+/* Returns what the target can store of a source's `cap_ceiling`. 0 means the operator's cap. */
+uint32_t mirror_target_ceiling(const struct mirror_target *target, uint32_t cap_ceiling);
 /* Raises the instance's shards to `count`, or as far as the target's max-shards allows. It changes
  * the view. */
 bool mirror_target_grow(

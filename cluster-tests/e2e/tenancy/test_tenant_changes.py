@@ -109,3 +109,14 @@ def test_a_shorter_lite_ttl_needs_delete(tenant):
     tenant.grant_all()
     assert tenant.update_topic("chats", "+lite.topic.expiration=9") == 0
     assert tenant.api("PATCH", "topics/chats", liteTtl="8m")[0] == 200
+
+
+def test_a_mirror_copies_the_owner(cluster, tenant):
+    cluster.run("instance", "create", "standby", "--replicas", 1)
+    source = ["--from-meta", cluster.nodes()["meta-1"]["rpc"], "--from-keys", cluster.folder / "operator", "--from-instance", "default"]
+    for tps, wanted in ((50, (50, "tenant", 100)), (0, (100, "operator", 100))):
+        tenant.api("PATCH", "topics/orders", maxSendTps=tps)
+        tenant.api("PATCH", "groups/reports", maxReceiveTps=tps)
+        cluster.run("mirror", "run", *source, "--instance", "standby", "--until-caught-up")
+        assert cap(cluster.query("topic", "show", "orders", "--instance", "standby")) == wanted
+        assert cap(cluster.query("group", "show", "reports", "--instance", "standby")) == wanted
