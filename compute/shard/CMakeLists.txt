@@ -1,10 +1,10 @@
 # One owned shard: decides in cores, appends through the storage link, folds what it appends.
 tide_library(tide_shard
-    SOURCES *.c core/*.c core/admin/*.c core/classic/*.c core/custody/*.c core/loss/*.c core/transaction/*.c core/mirror/*.c core/ops/*.c core/runs/*.c core/state/*.c log/*.c log/core/*.c
+    SOURCES *.c core/*.c core/admin/*.c core/classic/*.c core/custody/*.c core/loss/*.c core/transaction/*.c core/mirror/*.c core/ops/*.c core/retry/*.c core/runs/*.c core/state/*.c log/*.c log/core/*.c
     USES tide_proto)
 
 tide_test(shard_tests COST 2
-    SOURCES core/tests/*.c core/admin/tests/*.c core/classic/tests/*.c core/custody/tests/*.c core/loss/tests/*.c core/transaction/tests/*.c core/mirror/tests/*.c core/ops/tests/*.c core/runs/tests/*.c core/state/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
+    SOURCES core/tests/*.c core/admin/tests/*.c core/classic/tests/*.c core/custody/tests/*.c core/loss/tests/*.c core/transaction/tests/*.c core/mirror/tests/*.c core/ops/tests/*.c core/retry/tests/*.c core/runs/tests/*.c core/state/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
     USES tide_shard)
 # The shard's machinery, with peers in memory in place of the clients.
 tide_test(shard_sim_tests

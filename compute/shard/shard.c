@@ -24,6 +24,7 @@
 #include "compute/shard/core/ops/core_renew.h"
 #include "compute/shard/core/ops/core_send.h"
 #include "compute/shard/core/ops/core_timer.h"
+#include "compute/shard/core/retry/core_blocked.h"
 #include "compute/shard/core/state/timer_fold.h"
 #include "compute/shard/core/transaction/core_transaction.h"
 
@@ -588,6 +589,14 @@ void shard_transactions(struct shard *shard, struct shard_transactions *sum)
 {
     if (core_transaction_is_used(&shard->core.state) && may_decide(shard))
         core_transaction_tally(&shard->core, sum);
+}
+
+void shard_each_blocked(struct shard *shard, blocked_visit visit, void *context)
+{
+    if (!shard_is_serving(shard))
+        return;
+    shard_core_time(&shard->core, shard_time_ms(shard));
+    core_blocked_each(&shard->core, visit, context);
 }
 
 void shard_each_known(struct shard *shard,

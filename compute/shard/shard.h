@@ -9,6 +9,7 @@
 
 #include "base/env.h"
 #include "compute/shard/core/operation.h"
+#include "compute/shard/core/retry/blocked.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/shard_report.h"
 
@@ -153,5 +154,8 @@ struct shard_figures {
         *segment; /* the one that it writes; borrowed for this turn, or NULL */
 };
 void shard_figures(const struct shard *shard, struct shard_figures *out);
+/* Visits each pair of a group and a topic whose live consumers are denied new messages now. Call it
+ * at least every ten seconds, because it also notes that a waiting poll is still denied. */
+void shard_each_blocked(struct shard *shard, blocked_visit visit, void *context);
 /* Adds what is open, and what happened since the last call. */
 void shard_transactions(struct shard *shard, struct shard_transactions *sum);

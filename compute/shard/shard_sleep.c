@@ -42,7 +42,7 @@ static bool is_renewed(const struct consumption *group, uint64_t now_ms)
     const struct unacked *entry;
 
     for (uint32_t at = 0;
-        group->renewed_count > 0 && (entry = consumption_next(group, &at)) != NULL;) {
+         group->renewed_count > 0 && (entry = consumption_next_watched(group, &at)) != NULL;) {
         if (is_renewable(entry, now_ms))
             return true;
     }

@@ -183,6 +183,8 @@
  *               The server has learned or decided who has these deliveries (enum custody).
  *   RESET_BUSY  as RESET, but each lane that has invisible deliveries keeps the last of them as its
  *               stale delivery (order.h).
+ *   LARGE       time group topic queue
+ *               From now on the group may have millions of deliveries here (consumption.h).
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -353,7 +355,7 @@ struct record_line {
     struct record_run runs[RECORD_RUNS_MAX]; /* rising, between the two */
 };
 
-/* BATCH, AGAIN (no from, no waiting_count, no offsets), and RELEASE (only its place). */
+/* BATCH, AGAIN (no from, no waiting_count, no offsets), RELEASE and LARGE (only their place). */
 struct record_batch {
     struct group_id group;
     struct topic_id topic;

@@ -5,6 +5,7 @@
 #include "compute/shard/core/admin/core_find.h"
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_plan.h"
+#include "compute/shard/core/retry/core_gate.h"
 #include "compute/shard/core/runs/core_tags.h"
 
 #define BATCH_MESSAGES   64u /* a stream gets so many, even if it asks for fewer at a time */
@@ -98,7 +99,7 @@ static void add_fresh(
         if (is_load ? plan->is_dense : plan->ready_count >= op->message_max)
             return;
         if (group == NULL || group->next >= queue->next_offset || core_use_holds(core, group) ||
-            group->unacked_count >= shard_core_unacked_max(core))
+            core_gate_space(core, group) == 0)
             continue;
         add_in_order(core, plan, &op->head,
             &(struct load_wish){ queue, group->next, core_plan_fresh(queue, group).position,

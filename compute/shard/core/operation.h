@@ -18,14 +18,14 @@ struct ask_work;
  * there can always be consumed, by the groups that read it already. */
 enum shard_restriction {
     SHARD_UNRESTRICTED,
-    SHARD_FEW_UNACKED, /* one full answer for each group and queue */
+    SHARD_FEW_UNACKED, /* consumers hold one full answer for each group and queue */
     SHARD_NO_GROWTH,   /* one delivery; no send; no group begins in a queue */
 };
 
 struct shard_limits {
     uint64_t pending_bytes_max; /* raw bytes not yet answered, per shard; above: OVERLOAD; 32 MiB */
     uint64_t cache_bytes_max;   /* decompressed recent blocks, per shard; 32 MiB */
-    uint32_t unacked_max;       /* per group and queue; above it no fresh delivery; 20,000 */
+    uint32_t unacked_max;       /* held, per group and queue: core_gate.h; 20,000 */
     uint64_t segment_bytes_max; /* roll; 256 MiB */
     uint32_t trouble_ms_max;    /* roll away from a replica that does not follow; 30 s */
     uint64_t checkpoint_bytes;  /* begin one at max(this, 4 x its size) of log; 8 MiB */

@@ -112,19 +112,16 @@ static struct sleep_group *pair_at(struct snapshot *snapshot, uint64_t topic, ui
 static void add_deliveries(
     struct shard_core *core, struct sleep_group *pair, const struct consumption *group)
 {
-    struct unacked **all =
-        (struct unacked **)mem_alloc(core->mem, group->unacked_count * sizeof(*all));
-    uint32_t count = consumption_oldest(group, all, group->unacked_count);
+    const struct unacked *entry;
 
-    for (uint32_t i = 0; i < count; i++) {
-        if (all[i]->is_ready)
+    for (uint32_t at = 0; (entry = consumption_next(group, &at)) != NULL;) {
+        if (entry->is_ready)
             continue;
-        uint64_t in_ms = u64_max(all[i]->by_time.key, core->now_ms + 1) - core->now_ms;
+        uint64_t in_ms = u64_max(entry->by_time.key, core->now_ms + 1) - core->now_ms;
         pair->first_visible_ms =
             pair->first_visible_ms == 0 ? in_ms : u64_min(pair->first_visible_ms, in_ms);
         pair->last_visible_ms = u64_max(pair->last_visible_ms, in_ms);
     }
-    mem_free(core->mem, (void *)all);
 }
 
 /* Adds the positions that have lag, or those that have none. False: some did not fit. */

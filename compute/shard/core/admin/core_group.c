@@ -254,6 +254,8 @@ enum status core_ask_group_lag(struct shard_core *core, struct ask_work *work)
 
     TRY(reader_u64_le(&in, &id.value));
     core_interest_on_time(core);
+    if (core->is_announcing && walk->topic.value == 0)
+        return STATUS_AGAIN; /* retries that are due would count as in flight */
     for (uint32_t left = SHARD_SCAN_MAX; left > 0; left--) {
         if (walk->is_open) {
             TRY(lag_ages(core, work, walk));

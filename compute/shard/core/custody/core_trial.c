@@ -106,7 +106,7 @@ static void disturb(
 
     while ((group = walk_next(&walk)) != NULL) {
         for (uint32_t at = 0;
-            group->has_custody && (entry = consumption_next(group, &at)) != NULL;) {
+            group->has_custody && (entry = consumption_next_watched(group, &at)) != NULL;) {
             if (entry->by_time.key > since_ms && has_receiver(reservation, entry->client))
                 entry->is_undisturbed = false;
         }
@@ -189,7 +189,7 @@ enum status core_trial_postpone(struct shard_core *core, const struct receive_wo
         struct custody_batch batch;
 
         core_custody_begin(&batch, core, group, CUSTODY_SUSPECT);
-        for (uint32_t at = 0; (entry = consumption_next(group, &at)) != NULL;) {
+        for (uint32_t at = 0; (entry = consumption_next_watched(group, &at)) != NULL;) {
             if (entry->by_time.key <= core->now_ms && is_suspect(core, entry, request.attempt_max))
                 core_custody_add(&batch, entry, work->visible_at_ms);
         }
@@ -214,7 +214,7 @@ static struct trial_counts count(
 
         if (!has_suspects && group->renewed_count == 0)
             continue;
-        for (uint32_t at = 0; (entry = consumption_next(group, &at)) != NULL;) {
+        for (uint32_t at = 0; (entry = consumption_next_watched(group, &at)) != NULL;) {
             if (entry->client != 0 && entry->by_time.key > core->now_ms &&
                 has_receiver(reservation, entry->client))
                 ++*(entry->custody == CUSTODY_ALONE && entry->is_undisturbed ? &counts.alone
@@ -262,7 +262,7 @@ static enum status try_next(struct shard_core *core, struct receive_work *work)
         struct unacked *entry = NULL;
 
         for (uint32_t at = 0; !core_use_holds(core, group) &&
-                              (entry = consumption_next(group, &at)) != NULL &&
+                              (entry = consumption_next_watched(group, &at)) != NULL &&
                               !is_suspect(core, entry, request.attempt_max);)
             continue;
         if (entry != NULL)

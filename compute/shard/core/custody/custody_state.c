@@ -11,12 +11,9 @@ static void fold_delivery(
     struct consumption *group, struct unacked *entry, const struct record_consume *record)
 {
     consumption_move(group, entry, entry->attempt, record->visible_at_ms);
-    if (record->custody != CUSTODY_OVERDUE && record->custody != CUSTODY_ALONE)
-        consumption_set_client(group, entry, 0, 0, 0);
-    entry->custody = record->custody;
+    consumption_set_custody(group, entry, record->custody);
     if (record->custody == CUSTODY_ALONE && entry->trial_count < CUSTODY_TRIALS_MAX)
         entry->trial_count++;
-    group->has_custody = true;
 }
 
 static void fold_stale(struct unacked *stale, const struct record_consume *record)
@@ -86,20 +83,36 @@ static int kept_compare(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
+/* A large position may have more lanes than can stay busy. It keeps those with a client first,
+ * since most of the others only wait for a retry. */
+static uint32_t keep_held(const struct order *order, uint64_t now_ms, struct kept *kept)
+{
+    const struct order_lane *lane;
+    uint32_t count = 0;
+
+    for (uint32_t pass = 0; pass < 2; pass++) {
+        for (uint32_t at = 0;
+            count < CONSUMPTION_UNACKED_MAX && (lane = order_next(order, &at)) != NULL;) {
+            const struct unacked *held =
+                heap_contains(&lane->by_time) ? last_held(lane, now_ms) : NULL;
+
+            if (held != NULL && (held->client != 0) == (pass == 0))
+                kept[count++] = (struct kept){ lane->key, *held };
+        }
+    }
+    return count;
+}
+
 void custody_state_reset(struct consumption *group, uint64_t offset, uint64_t now_ms)
 {
     struct order *order = group->order;
     struct kept *kept = NULL;
     uint32_t count = 0;
 
-    if (order != NULL && order->busy.count > 0)
-        kept = (struct kept *)mem_alloc(order->mem, order->busy.count * sizeof(*kept));
-    for (uint32_t i = 0; kept != NULL && i < order->lanes.count; i++) {
-        const struct order_lane *lane = order->lanes.slots[i].lane;
-        const struct unacked *held = heap_contains(&lane->by_time) ? last_held(lane, now_ms) : NULL;
-
-        if (held != NULL)
-            kept[count++] = (struct kept){ lane->key, *held };
+    if (order != NULL && order->busy.count > 0 && !consumption_is_partial(group)) {
+        kept = (struct kept *)mem_alloc(
+            order->mem, u64_min(order->busy.count, CONSUMPTION_UNACKED_MAX) * sizeof(*kept));
+        count = keep_held(order, now_ms, kept);
     }
     consumption_reset(group, offset);
     if (kept == NULL)
@@ -112,7 +125,7 @@ void custody_state_reset(struct consumption *group, uint64_t offset, uint64_t no
 
 /* ---- checkpoints ----------------------------------------------------------------------------- */
 
-static uint8_t byte_of(const struct unacked *entry)
+uint8_t custody_state_byte(const struct unacked *entry)
 {
     return (uint8_t)(entry->custody | entry->trial_count << TRIALS_SHIFT);
 }
@@ -123,17 +136,19 @@ static uint32_t count_with_custody(const struct consumption *group)
     uint32_t count = 0;
 
     for (uint32_t at = 0; group->has_custody && (entry = consumption_next(group, &at)) != NULL;)
-        count += byte_of(entry) != 0;
+        count += custody_state_byte(entry) != 0;
     return count;
 }
 
 bool custody_state_is_empty(const struct consumption *group)
 {
-    return order_stale_count(group) == 0 && count_with_custody(group) == 0;
+    return group->is_large || (order_stale_count(group) == 0 && count_with_custody(group) == 0);
 }
 
 size_t custody_state_bytes(const struct consumption *group)
 {
+    if (group->is_large)
+        return 0;
     return (size_t)count_with_custody(group) * CUSTODY_ENTRY_BYTES +
            (size_t)order_stale_count(group) * CUSTODY_STALE_BYTES;
 }
@@ -144,15 +159,21 @@ void custody_state_encode(struct writer *out, const struct consumption *group)
 
     writer_varint(out, count_with_custody(group));
     for (uint32_t at = 0, step = 0; (entry = consumption_next(group, &at)) != NULL; step++) {
-        if (byte_of(entry) == 0)
+        if (custody_state_byte(entry) == 0)
             continue;
         writer_varint(out, step);
-        writer_u8(out, byte_of(entry));
+        writer_u8(out, custody_state_byte(entry));
         step = 0;
     }
+    custody_state_stale_encode(out, group);
+}
+
+void custody_state_stale_encode(struct writer *out, const struct consumption *group)
+{
     writer_varint(out, order_stale_count(group));
     for (uint32_t i = 0; i < order_stale_count(group); i++) {
-        entry = order_stale_at(group, i);
+        const struct unacked *entry = order_stale_at(group, i);
+
         writer_u64_le(out, entry->lane->key);
         writer_varint(out, entry->offset);
         writer_varint(out, entry->attempt);
@@ -163,6 +184,18 @@ void custody_state_encode(struct writer *out, const struct consumption *group)
         writer_varint(out, entry->renew_until_ms);
         writer_u64_le(out, entry->receive);
     }
+}
+
+enum status custody_state_restore(struct consumption *group, struct unacked *entry, uint8_t byte)
+{
+    uint8_t custody = byte & ((1u << TRIALS_SHIFT) - 1), trial_count = byte >> TRIALS_SHIFT;
+
+    if (byte == 0 || custody_state_byte(entry) != 0 || custody >= CUSTODY_FINISHED ||
+        trial_count > CUSTODY_TRIALS_MAX)
+        return STATUS_INVALID;
+    entry->trial_count = trial_count;
+    consumption_set_custody(group, entry, custody);
+    return STATUS_OK;
 }
 
 static enum status deliveries_decode(struct reader *in, struct consumption *group)
@@ -180,13 +213,7 @@ static enum status deliveries_decode(struct reader *in, struct consumption *grou
         TRY(reader_u8(in, &byte));
         for (; step > 0 && entry != NULL; step--)
             entry = consumption_next(group, &at);
-        if (entry == NULL || byte == 0 || byte_of(entry) != 0)
-            return STATUS_INVALID;
-        entry->custody = byte & ((1u << TRIALS_SHIFT) - 1);
-        entry->trial_count = byte >> TRIALS_SHIFT;
-        group->has_custody = true;
-        if (entry->custody >= CUSTODY_FINISHED || entry->trial_count > CUSTODY_TRIALS_MAX)
-            return STATUS_INVALID;
+        TRY(entry == NULL ? STATUS_INVALID : custody_state_restore(group, entry, byte));
     }
     return STATUS_OK;
 }
@@ -212,13 +239,19 @@ static enum status stale_decode(struct reader *in, struct order *order)
     return STATUS_OK;
 }
 
-enum status custody_state_decode(struct reader *in, struct consumption *group)
+enum status custody_state_stale_decode(struct reader *in, struct consumption *group)
 {
     uint64_t count;
 
-    TRY(deliveries_decode(in, group));
     TRY(reader_varint(in, &count));
     for (uint64_t i = 0; i < count; i++)
         TRY(stale_decode(in, group->order));
+    return STATUS_OK;
+}
+
+enum status custody_state_decode(struct reader *in, struct consumption *group)
+{
+    TRY(deliveries_decode(in, group));
+    TRY(custody_state_stale_decode(in, group));
     return custody_state_is_empty(group) ? STATUS_INVALID : STATUS_OK;
 }

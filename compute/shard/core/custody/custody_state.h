@@ -23,7 +23,16 @@ void custody_state_renew(struct consumption *group, const struct record_consume 
 /* Does what consumption_reset() does, but the lanes keep their stale deliveries. */
 void custody_state_reset(struct consumption *group, uint64_t offset, uint64_t now_ms);
 
-/* Returns true if a checkpoint has nothing to store. */
+/* Returns a delivery's custody and trial count as they are stored. */
+uint8_t custody_state_byte(const struct unacked *entry);
+/* INVALID: the byte is 0 or unknown, or the delivery has one. */
+MUST_USE enum status custody_state_restore(
+    struct consumption *group, struct unacked *entry, uint8_t byte);
+/* These store only the second list. */
+void custody_state_stale_encode(struct writer *out, const struct consumption *group);
+MUST_USE enum status custody_state_stale_decode(struct reader *in, struct consumption *group);
+
+/* Returns true if the group's object has nothing to store. A large position's slices have all. */
 bool custody_state_is_empty(const struct consumption *group);
 size_t custody_state_bytes(const struct consumption *group); /* upper bound of the encoded size */
 void custody_state_encode(struct writer *out, const struct consumption *group);

@@ -102,6 +102,8 @@ enum status core_ack_invisible(struct shard_core *core, struct shard_invisible *
         change_time(core, &delivery, op->invisible_until_ms);
     if (op->is_suspend && op->queue >= LITE_QUEUE_FIRST)
         core_lite_suspend(core, &delivery);
+    if (core->interest_count > 0 && op->queue < LITE_QUEUE_FIRST) /* it is no longer held */
+        core_interest_on_ack(core, op->topic, op->group, op->queue);
     op->head.wait.position = shard_core_position(core);
     return STATUS_OK;
 }

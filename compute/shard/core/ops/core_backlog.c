@@ -3,6 +3,7 @@
 
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_plan.h"
+#include "compute/shard/core/retry/core_gate.h"
 
 struct backlog_hindmost core_backlog_hindmost(
     struct shard_core *core, const struct receive_work *work, uint64_t position)
@@ -16,7 +17,7 @@ struct backlog_hindmost core_backlog_hindmost(
         struct consumption *group = shard_state_group(queue, work->op->group);
 
         if (group == NULL || group->next >= queue->next_offset ||
-            group->unacked_count >= shard_core_unacked_max(core) || core_use_holds(core, group))
+            core_gate_space(core, group) == 0 || core_use_holds(core, group))
             continue;
         uint64_t own = u64_max(core_plan_fresh(queue, group).position, state->trim);
         if (own >= found.position || position - own > BACKLOG_NEAR_BLOCKS)

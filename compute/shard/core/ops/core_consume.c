@@ -20,6 +20,8 @@
 #include "compute/shard/core/ops/core_priority.h"
 #include "compute/shard/core/ops/core_waiting.h"
 #include "compute/shard/core/ops/retry.h"
+#include "compute/shard/core/retry/core_blocked.h"
+#include "compute/shard/core/retry/core_gate.h"
 #include "compute/shard/core/runs/core_tags.h"
 #include "net/proto/access_origin.h"
 
@@ -123,15 +125,21 @@ static enum status group_start(
     struct shard_core *core, struct receive_work *work, const struct shard_queue *queue)
 {
     const struct shard_receive *op = work->op;
+    struct consumption *group = shard_state_group(queue, op->group);
     uint64_t offset;
 
-    if (shard_state_group(queue, op->group) != NULL)
+    if (group != NULL) {
+        work->is_fresh_first |= group->owes_fresh;
+        group->owes_fresh = false;
         return STATUS_OK;
+    }
     if (!queue_is_for(queue->queue, op->group) ||
         core_use_find(core, op->group, op->topic, queue->queue) != NULL)
         return STATUS_OK;
-    if (core->restriction == SHARD_NO_GROWTH)
+    if (core->restriction == SHARD_NO_GROWTH) {
+        core_blocked_look(core, queue, op->group);
         return STATUS_OVERLOAD;
+    }
     if (queue_is_resent(queue->queue))
         offset = queue->min_offset;
     else if (queue->min_offset == 0 && queue->created_ms + SHARD_YOUNG_MS > core->now_ms)
@@ -440,13 +448,13 @@ static enum status take_fresh(
     struct offset_word left = { 0 };
     struct receive_plan plan;
     struct message_cursor cursor = core_plan_fresh(queue, group);
+    uint32_t space = core_gate_space(core, group);
     enum status failure = STATUS_OK;
 
     core_plan_init(&plan, work, queue, group);
     plan.delivery.consume.visible_at_ms = core_plan_visible_ms(core, work->op, 1);
     while (plan.delivery.consume.next < queue->next_offset && core_plan_may_take(work) &&
-           work->scan_left > 0 &&
-           group->unacked_count + plan.delivery.consume.count < shard_core_unacked_max(core)) {
+           work->scan_left > 0 && plan.delivery.consume.count < space) {
         enum look look = LOOK_STOP;
         enum status status = core_find(core, queue, plan.delivery.consume.next, &cursor);
 
@@ -522,6 +530,11 @@ static enum status take_from_queue(struct shard_core *core, struct receive_work 
 {
     bool is_ordered = core_order_applies(core, work->op, group);
 
+    if (core_gate_wants_large(core, group))
+        (void)shard_core_write(core, &(struct record){ .type = RECORD_LARGE,
+                                         .batch = { .group = group->group,
+                                             .topic = group->queue->topic,
+                                             .queue = group->queue->queue } });
     if (is_ordered && order_laneless_count(group) > 0) {
         TRY(core_order_adopt(core, work, group));
         if (order_laneless_count(group) > 0)
@@ -609,11 +622,21 @@ void core_receive_take(struct shard_core *core, struct receive_work *work,
 
     if (group == NULL || !core_plan_may_take(work))
         return; /* it could not start, or was deleted while a block was loaded */
-    if (core_use_holds(core, group))
+    if (core_use_holds(core, group)) {
+        core_blocked_look(core, queue, group->group);
         return;
+    }
     if (core_loss_may_expire(group, work->retained_ms) && !pass_expired(core, work, group))
         return;
+    uint32_t taken_count = work->taken_count;
     enum status status = take_from_queue(core, work, group, kind);
+    if (kind == CONSUMPTION_DUE)
+        group->owes_fresh = group->is_large && !work->is_fresh_first &&
+                            (!core_plan_may_take(work) || work->scan_left == 0 || work->has_more);
+    else if (work->taken_count > taken_count)
+        group->blocked_ms = 0;
+    else if (group->next < queue->next_offset || group->order != NULL)
+        core_blocked_look(core, queue, group->group);
     if (group->aside != NULL)
         core_waiting_tidy(group);
     if (status != STATUS_OK)
@@ -711,7 +734,12 @@ static enum status take_from_topic(struct shard_core *core, struct receive_work 
     if (count > 0 && queue_at(core, work->op->topic, 0)->index.is_read_sparsely &&
         load_reads_fill_receive(core, work))
         return STATUS_AGAIN;
-    if (!work->is_started)
+    if (work->is_fresh_first) {
+        take_from_each(core, work, count, CONSUMPTION_FRESH);
+        if (work->taken_count == 0 && work->op->head.wait.load_position != SHARD_NO_POSITION)
+            return STATUS_AGAIN; /* retries that are in memory would fill the answer again */
+    }
+    if (!work->is_started && work->taken_count == 0)
         choose_cold(core, work, count);
     work->is_started = true;
     if (work->is_cold && take_cold(core, work))

@@ -8,6 +8,7 @@
  * can be taken meanwhile it is; the next receive of the group then begins with what was passed
  * over, so that traffic does not keep old messages away. A queue that cannot be read does not stop
  * the others. A message that only another member's filter matches waits for it (core_waiting.h).
+ * Where many retries are due, receives begin with them and with fresh messages in turns.
  *
  * What was delivered as often as it may, or is given up, becomes one of the group's dead letters: a
  * message of the queue `dead_queue` of topic_dead(group), in the same shard, by one record, so it
@@ -57,6 +58,7 @@ struct receive_work {
     bool is_cancelled;
     bool is_started;
     bool is_cold;        /* begins with `walk_queue`, which an earlier receive passed over */
+    bool is_fresh_first; /* retries have used up the group's last receive */
     enum status failure; /* of a queue that was passed over */
     /* How far a walk came that stopped for a load: the blocks behind it may be gone by the next
      * call. */

@@ -5,6 +5,7 @@
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_waiting.h"
+#include "compute/shard/core/retry/core_gate.h"
 #include "net/proto/layout.h"
 
 /* A poll is known late by up to a sweep, or by the interval at which gateways tell of it. */
@@ -347,7 +348,7 @@ bool core_filter_finds_unseen(
         if (aside_next(group->aside, &cursor) != NULL)
             return true;
     }
-    return group->unacked_count < core_waiting_unacked_max(core, group) &&
+    return core_gate_space(core, group) > 0 &&
            offset_set_next(&group->waiting, cursor.offset) != OFFSET_SET_NONE;
 }
 

@@ -9,6 +9,7 @@
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/ops/core_order.h"
 #include "compute/shard/core/ops/core_waiting.h"
+#include "compute/shard/core/retry/core_gate.h"
 
 /* The budget of a message for the filters of one group's polls, in the units of filter_test(). A
  * send is done in one turn of the loop, and each of its messages is tested. */
@@ -100,8 +101,7 @@ static bool has_fresh(const struct shard_core *core, const struct consumption *c
     if (consumption->order != NULL)
         return core_order_is_available(core, consumption);
     return consumption->next < consumption->queue->next_offset &&
-           consumption->unacked_count < shard_core_unacked_max(core) &&
-           core_waiting_has_space(core, consumption);
+           core_gate_space(core, consumption) > 0 && core_waiting_has_space(core, consumption);
 }
 
 bool core_interest_is_available(
@@ -287,9 +287,12 @@ void core_interest_on_time(struct shard_core *core)
     const struct consumption *due;
     uint32_t left;
 
-    while ((due = shard_state_announce(&core->state, core->now_ms, &left)) != NULL) {
+    core->is_announcing = false;
+    while (!core->is_announcing &&
+           (due = shard_state_announce(&core->state, core->now_ms, &left)) != NULL) {
         struct interest_set *set;
 
+        core->is_announcing = due->is_large && left >= CONSUMPTION_ANNOUNCE_MAX;
         if (due->queue->lite_name != NULL) {
             core_interest_on_lite(core, due);
             continue;
@@ -314,7 +317,7 @@ void core_interest_on_ack(
     else if (consumption != NULL && has_fresh(core, consumption))
         fire(core, set->parked);
     else if (consumption != NULL && consumption->waiting.count > 0 &&
-             consumption->unacked_count + 1 == core_waiting_unacked_max(core, consumption))
+             core_gate_space(core, consumption) == 1)
         core_interest_offer_each(core, topic, group);
 }
 

@@ -12,7 +12,8 @@ void core_interest_forget(struct shard_core *core);
 /* The next one to be told; it is gone from here. NULL: none. */
 struct shard_interest *core_interest_take(struct shard_core *core);
 void core_interest_on_message(struct shard_core *core, const struct record_message *message);
-/* Deliveries whose time ran out by now, one poll for each; each is announced once. */
+/* Deliveries whose time ran out by now, one poll for each; each is announced once. If there are
+ * too many for one turn, it sets core->is_announcing. */
 void core_interest_on_time(struct shard_core *core);
 /* Something of the group is done: one more message may be delivered, if it was at the limit. */
 void core_interest_on_ack(

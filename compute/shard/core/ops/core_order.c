@@ -7,6 +7,7 @@
 #include "compute/shard/core/ops/core_judge.h"
 #include "compute/shard/core/ops/core_plan.h"
 #include "compute/shard/core/ops/core_waiting.h"
+#include "compute/shard/core/retry/core_gate.h"
 
 #define LINE_MESSAGES_MAX 256u /* that join lanes by one record */
 #define SCAN_MIN          64u  /* messages that a queue may look at, whatever others did */
@@ -59,12 +60,6 @@ static bool wants_more(const struct receive_work *work)
            (work->taken_count == 0 || (work->op->order & SHARD_ORDER_ONE_LANE) == 0);
 }
 
-/* With those that deliveries without a lane would need if the group became ordered again. */
-static uint32_t lane_count(const struct consumption *group)
-{
-    return group->order == NULL ? 0 : group->order->lanes.count + order_laneless_count(group);
-}
-
 /* The receive is a concurrent one, and empties the lanes of a group that was ordered. */
 static bool is_released(const struct visit *visit)
 {
@@ -81,13 +76,13 @@ static void lane_leave(struct visit *visit, struct order_lane *lane)
 bool core_order_is_available(const struct shard_core *core, const struct consumption *group)
 {
     const struct heap_node *first = heap_first(&group->order->busy);
-    uint32_t max = shard_core_unacked_max(core);
 
     if (first != NULL && first->key <= core->now_ms)
         return true;
-    return group->unacked_count + group->order->stale.count < max &&
+    return core_gate_space(core, group) > 0 &&
            (group->order->free != NULL ||
-               (group->next < group->queue->next_offset && lane_count(group) < max));
+               (group->next < group->queue->next_offset &&
+                   core_gate_lanes(core, group) < shard_core_unacked_max(core)));
 }
 
 /* ---- messages join their lanes --------------------------------------------------------------- */
@@ -128,8 +123,8 @@ static bool line_add(struct visit *visit, struct line *line, const struct messag
             !core_judge_may_be_wanted(visit->work, message))
             return true;
         if (to->count == RECORD_RUNS_MAX ||
-            (lane == NULL &&
-                lane_count(visit->group) + line->new_count >= shard_core_unacked_max(visit->core)))
+            (lane == NULL && core_gate_lanes(visit->core, visit->group) + line->new_count >=
+                                 shard_core_unacked_max(visit->core)))
             return false;
         line->new_count += lane == NULL;
         line->was_hinted[to->count] =
@@ -178,7 +173,7 @@ static bool is_worth_reading(const struct visit *visit)
     if ((op->order & SHARD_ORDER_ONE_LANE) == 0 && order->free_count >= op->message_max)
         return false; /* other lanes fill the answer */
     return lane->waiting_count < op->message_max && lane->hint_count > 0 &&
-           order->lanes.count < shard_core_unacked_max(visit->core) / 2 &&
+           core_gate_lanes(visit->core, visit->group) < shard_core_unacked_max(visit->core) / 2 &&
            shard_core_block(visit->core, order_hint_at(lane, 0)->position) != NULL;
 }
 
@@ -433,7 +428,7 @@ static void write_entries(
 static uint32_t batch_space(const struct visit *visit)
 {
     uint32_t max = shard_core_unacked_max(visit->core);
-    uint32_t count = visit->group->unacked_count + order_stale_count(visit->group);
+    uint32_t count = max - core_gate_space(visit->core, visit->group);
 
     if (count >= max)
         return 0;
@@ -723,10 +718,12 @@ static enum status each_repeated_in(
 
     if (group == NULL || group->order == NULL)
         return STATUS_OK;
-    const struct order_table *table = &group->order->attempts;
-    for (uint32_t k = order_table_index(table, attempt_id);
-        k < table->count && table->slots[k].key == attempt_id && count < ARRAY_COUNT(lanes); k++)
-        lanes[count++] = table->slots[k].lane;
+    const struct sorted_table *table = &group->order->attempts;
+    const struct sorted_slot *slot;
+    for (uint32_t at = sorted_table_seek(table, attempt_id);
+        count < ARRAY_COUNT(lanes) && (slot = sorted_table_next(table, &at)) != NULL &&
+        slot->key == attempt_id;)
+        lanes[count++] = (struct order_lane *)slot->item;
     struct visit visit = visit_make(core, work, group);
     for (uint32_t k = 0; k < count && wants_more(work); k++)
         TRY(step(&visit, lanes[k]));
@@ -810,7 +807,7 @@ enum status core_order_adopt(
     struct visit visit = visit_make(core, work, group);
     struct unacked *entries[RECORD_RUNS_MAX];
     enum status status = STATUS_OK;
-    uint64_t from = 0;
+    uint64_t from = group->order == NULL ? 0 : group->order->laneless_from;
     uint32_t count;
 
     if (shard_core_format(core) < FORMAT_MESSAGING)
@@ -824,6 +821,8 @@ enum status core_order_adopt(
                 .queue = group->queue->queue,
                 .from = entries[0]->offset } };
 
+        if (group->order != NULL)
+            group->order->laneless_from = entries[0]->offset;
         from = entries[count - 1]->offset + 1;
         for (uint32_t i = 0; i < count && status == STATUS_OK; i++)
             status = adopt_one(&visit, &record.line, entries[i], &cursor);

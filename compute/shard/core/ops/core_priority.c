@@ -10,6 +10,8 @@ static bool take_all(struct shard_core *core, struct receive_work *work, struct 
     enum status failure = work->failure;
 
     work->failure = STATUS_OK;
+    if (work->is_fresh_first)
+        core_receive_take(core, work, group->queue, CONSUMPTION_FRESH);
     core_receive_take(core, work, group->queue, CONSUMPTION_DUE);
     core_receive_take(core, work, group->queue, CONSUMPTION_FRESH);
     if (work->failure != STATUS_OK)

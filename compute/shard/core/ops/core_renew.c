@@ -118,7 +118,7 @@ static void each_delivery(struct shard_core *core, const struct consumption *gro
 
     core_custody_begin(&batch, core, group, custody);
     for (uint32_t at = 0;
-        group->renewed_count > 0 && (unacked = consumption_next(group, &at)) != NULL;) {
+         group->renewed_count > 0 && (unacked = consumption_next_watched(group, &at)) != NULL;) {
         if (unacked->client != 0)
             visit(&batch, unacked, clients);
     }

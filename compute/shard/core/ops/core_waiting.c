@@ -2,6 +2,7 @@
  * would skip a message, or use up an attempt. */
 #include "compute/shard/core/ops/core_waiting.h"
 
+#include "compute/shard/core/retry/core_gate.h"
 #include "compute/shard/core/state/aside.h"
 #include "compute/shard/core/ops/core_order.h"
 
@@ -69,8 +70,7 @@ static enum status examine(struct shard_core *core, struct receive_work *work,
     enum look look = LOOK_SKIP; /* if it is gone */
 
     if (!core_plan_may_take(work) || work->scan_left == 0 ||
-        group->unacked_count + walk->plan.delivery.consume.count >=
-            core_waiting_unacked_max(core, group))
+        walk->plan.delivery.consume.count >= core_gate_space(core, group))
         return STATUS_END;
     enum status status = core_find(core, group->queue, offset, &walk->cursor);
     if (status != STATUS_NOT_FOUND)

@@ -18,13 +18,6 @@ static inline bool core_waiting_has_space(
     return group->waiting.count == 0 || (group->waiting.word_count < max && !group->is_draining);
 }
 
-/* Waiting messages are in no lane. So a group that has become ordered takes them one at a time. */
-static inline uint32_t core_waiting_unacked_max(
-    const struct shard_core *core, const struct consumption *group)
-{
-    return group->is_draining ? 1 : shard_core_unacked_max(core);
-}
-
 /* Writes a plan of fresh messages, of which those of `left` wait from now on. */
 void core_waiting_write(struct shard_core *core, struct receive_work *work,
     struct receive_plan *plan, struct consumption *group, struct offset_word left);

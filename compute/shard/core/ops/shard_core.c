@@ -13,6 +13,7 @@
 #include "compute/shard/core/ops/core_renew.h"
 #include "compute/shard/core/custody/core_trial.h"
 #include "compute/shard/core/ops/core_timer.h"
+#include "compute/shard/core/retry/core_blocked.h"
 #include "compute/shard/core/runs/core_run.h"
 #include "compute/shard/core/runs/core_tags.h"
 
@@ -101,6 +102,7 @@ void shard_core_deinit(struct shard_core *core)
     mem_free(core->mem, core->tallies);
     core_renew_deinit(core);
     core_trial_deinit(core);
+    core_blocked_deinit(core);
     core_use_deinit(core);
     sent_ids_deinit(&core->sent_back, core->mem);
     for (uint32_t i = 0; i < core->interest_count; i++)
@@ -656,7 +658,8 @@ void shard_core_trim(struct shard_core *core, uint64_t position)
 uint64_t shard_core_wake_at_ms(const struct shard_core *core)
 {
     const struct heap_node *first = heap_first(&core->state.due);
-    uint64_t at_ms = first == NULL || core->interest_count == 0 ? UINT64_MAX : first->key;
+    bool is_wanted = core->interest_count > 0 || core->is_announcing;
+    uint64_t at_ms = first != NULL && is_wanted ? first->key : UINT64_MAX;
 
     return core->uses == NULL ? at_ms : u64_min(at_ms, core_use_wake_at_ms(core));
 }

@@ -176,6 +176,8 @@ struct shard_core {
     struct shard_interest *firing; /* to be told in this turn */
     uint64_t turn;                 /* of receives that took something */
     bool is_refusing;              /* a receive was refused as OVERLOAD, and it still is */
+    bool is_announcing;            /* more deliveries are due than one turn could announce */
+    struct sorted_table blocked;   /* core_blocked.c's notes, by group; the items are owned */
 
     /* What the files of core/classic keep. It is not of the log. */
     struct parked_queue *parked_queues; /* owned: core_park.c's hash table */
@@ -259,7 +261,7 @@ static inline uint32_t shard_core_format(const struct shard_core *core)
 {
     return core->format == NULL ? FORMAT_FIRST : *core->format;
 }
-/* Of one group in one queue: with so many it gets no fresh message. */
+/* Of one group in one queue: with so many it gets no fresh message. core_gate.h says which count. */
 static inline uint32_t shard_core_unacked_max(const struct shard_core *core)
 {
     if (core->restriction == SHARD_UNRESTRICTED)

@@ -3,6 +3,7 @@
 #include "compute/shard/core/state/checkpoint.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/retry/slice.h"
 #include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/classic/reader_set.h"
 #include "compute/shard/core/state/timer_fold.h"
@@ -22,16 +23,23 @@ enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJEC
 #define OBJECT_HANDLED  64 /* before all of these, which are followed by the handled letters */
 #define OBJECT_SETTLED  72 /* with the fields that SKIP records set, before all else of a group */
 #define OBJECT_CUSTODY  88 /* before that, and the group is followed by its custody */
+#define OBJECT_LARGE       96 /* before all else of a large position */
+#define OBJECT_LARGE_SLICE 104
 
 #define MARK_COPIED 4u /* among the marks of OBJECT_MARKS: consumption.is_copied */
 
 #define HEAD_BYTES_MAX 120
+#define SLICE_HEAD_BYTES 5u
 
 static_assert((MARK_COPIED & RECORD_MARKS_ALL) == 0, "no MARKS record has this bit");
 static_assert(CHECKPOINT_QUEUE_BYTES_MAX + LANE_SET_BYTES_MAX + READER_SET_BYTES_MAX +
                       OFFSET_SET_WORD_BYTES * (OFFSET_SET_WORDS_MAX + 1) <
                   RECORD_PART_BYTES_MAX,
     "a queue with lanes, readers and handled dead letters fits");
+static_assert(
+    SLICE_ITEM_BYTES * SLICE_ITEMS_MAX + CUSTODY_STALE_BYTES * CONSUMPTION_UNACKED_MAX + 128 <
+        RECORD_PART_BYTES_MAX,
+    "a slice of a large position fits");
 
 size_t checkpoint_object_bytes(
     const struct shard_queue *queue, const struct consumption *consumption)
@@ -52,15 +60,20 @@ size_t checkpoint_object_bytes(
                                       custody_state_bytes(consumption));
 }
 
+static bool has_lanes(const struct consumption *consumption)
+{
+    return consumption->order != NULL && !consumption->is_large;
+}
+
 /* A group with lanes, or with offsets that wait for a filter. */
 static void ordered_encode(struct writer *out, const struct consumption *consumption)
 {
-    writer_u8(out, consumption->order != NULL ? OBJECT_ORDERED : OBJECT_WAITING);
+    writer_u8(out, has_lanes(consumption) ? OBJECT_ORDERED : OBJECT_WAITING);
     writer_varint(out, consumption->queue->topic.value);
     writer_varint(out, consumption->queue->queue);
     writer_varint(out, consumption->group.value);
     consumption_encode(out, consumption, CONSUMPTION_RECEIVES);
-    if (consumption->order != NULL)
+    if (has_lanes(consumption))
         order_encode(out, consumption->order);
     else
         offset_set_encode(out, &consumption->waiting);
@@ -94,7 +107,7 @@ static void object_encode(
         writer_u8(out, OBJECT_RESET);
         writer_varint(out, consumption->reset_mark);
     }
-    if (consumption != NULL && (consumption->order != NULL || consumption->waiting.count > 0)) {
+    if (consumption != NULL && (has_lanes(consumption) || consumption->waiting.count > 0)) {
         ordered_encode(out, consumption);
         return;
     }
@@ -131,6 +144,8 @@ void checkpoint_object_encode(
 {
     bool has_custody = consumption != NULL && !custody_state_is_empty(consumption);
 
+    if (consumption != NULL && consumption->is_large)
+        writer_u8(out, OBJECT_LARGE);
     if (has_custody)
         writer_u8(out, OBJECT_CUSTODY);
     object_encode(out, queue, consumption);
@@ -246,6 +261,42 @@ static struct object_cursor cursor_from(const struct shard_state *state, struct 
     return cursor;
 }
 
+static struct consumption *group_at(const struct shard_state *state, struct state_key key)
+{
+    return shard_state_consumption(
+        state, (struct group_id){ key.group }, (struct topic_id){ key.topic }, key.queue);
+}
+
+/* Adds the open position's next slices to a part of *used bytes. Returns false if some have to wait
+ * for the next part. A position that was deleted needs no more, even if it has begun again. */
+static bool add_slices(struct checkpoint_writer *writer, const struct shard_state *state,
+    size_t *used, uint8_t **buffer, size_t *buffer_bytes)
+{
+    uint32_t item_max =
+        (uint32_t)u64_min(1 + writer->part_bytes / 4 / SLICE_ITEM_BYTES, SLICE_ITEMS_MAX);
+
+    while (writer->slice.kind != CONSUMPTION_NO_SLICE) {
+        struct consumption *group = group_at(state, writer->sliced);
+
+        if (group == NULL || !group->is_being_sliced)
+            break;
+        size_t need = SLICE_HEAD_BYTES + slice_bytes(group, item_max);
+        if (*used > 0 && *used + need > writer->part_bytes)
+            return false;
+        struct writer part =
+            writer_behind(state, *used, need, writer->part_bytes / 4, buffer, buffer_bytes);
+        struct writer body = writer_make(part.base + SLICE_HEAD_BYTES, need - SLICE_HEAD_BYTES);
+        slice_encode(&body, group, item_max, &writer->slice);
+        ASSERT(!body.failed);
+        writer_u8(&part, OBJECT_LARGE_SLICE);
+        writer_u32_le(&part, (uint32_t)body.used_bytes);
+        *used += part.used_bytes + body.used_bytes;
+        group->is_being_sliced = writer->slice.kind != CONSUMPTION_NO_SLICE;
+    }
+    writer->slice.kind = CONSUMPTION_NO_SLICE;
+    return true;
+}
+
 void checkpoint_next(struct checkpoint_writer *writer, const struct shard_state *state,
     uint8_t **buffer, size_t *buffer_bytes, struct record_checkpoint *out)
 {
@@ -262,7 +313,8 @@ void checkpoint_next(struct checkpoint_writer *writer, const struct shard_state 
         return;
     }
     struct object_cursor cursor = cursor_from(state, writer->at);
-    while (used < writer->part_bytes && cursor_get(&cursor, &queue, &consumption)) {
+    while (add_slices(writer, state, &used, buffer, buffer_bytes) && used < writer->part_bytes &&
+           cursor_get(&cursor, &queue, &consumption)) {
         size_t need = cursor.slice != 0 ? checkpoint_slice_bytes(queue, cursor.slice)
                                         : checkpoint_object_bytes(queue, consumption);
 
@@ -276,12 +328,19 @@ void checkpoint_next(struct checkpoint_writer *writer, const struct shard_state 
             checkpoint_object_encode(&part, queue, consumption);
         ASSERT(!part.failed);
         used += part.used_bytes;
+        if (consumption != NULL && consumption->is_large) {
+            writer->at = writer->sliced = cursor_key(&cursor);
+            writer->at.group++;
+            writer->slice = (struct consumption_slice){ CONSUMPTION_DELIVERIES, 0 };
+            group_at(state, writer->sliced)->is_being_sliced = true;
+        }
         cursor_next(&cursor);
     }
     out->kind = RECORD_CHECKPOINT_PART;
     out->content = bytes_make(*buffer, used);
-    out->is_last = !cursor_get(&cursor, &queue, &consumption);
-    if (!out->is_last)
+    bool has_object = cursor_get(&cursor, &queue, &consumption);
+    out->is_last = !has_object && writer->slice.kind == CONSUMPTION_NO_SLICE;
+    if (has_object)
         writer->at = cursor_key(&cursor);
     out->topic = (struct topic_id){ writer->at.topic };
     out->queue = writer->at.queue;
@@ -344,8 +403,8 @@ static enum status halves_decode(
     return half_set_decode(in, state->mem, queue->next_offset, queue->halves);
 }
 
-static enum status slice_decode(struct reader *in, struct shard_state *state, struct topic_id topic,
-    uint32_t number, uint64_t *slice)
+static enum status halves_slice_decode(struct reader *in, struct shard_state *state,
+    struct topic_id topic, uint32_t number, uint64_t *slice)
 {
     const struct shard_queue *queue = shard_state_queue(state, topic, number);
 
@@ -407,7 +466,7 @@ static enum status object_decode(
     else if (kind == OBJECT_HALVES)
         TRY(halves_decode(in, state, topic, (uint32_t)number));
     else if (kind == OBJECT_SLICE)
-        TRY(slice_decode(in, state, topic, (uint32_t)number, &group.value));
+        TRY(halves_slice_decode(in, state, topic, (uint32_t)number, &group.value));
     else if (kind >= OBJECT_GROUP && kind <= OBJECT_LAST)
         TRY(group_decode(in, state, topic, (uint32_t)number,
             (enum consumption_form)(kind - OBJECT_GROUP), &group));
@@ -532,11 +591,30 @@ static enum status custody_object_decode(
     return status;
 }
 
+static enum status large_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key)
+{
+    uint8_t kind;
+
+    TRY(reader_u8(in, &kind));
+    bool is_settled = reader_left(in) > 0 && in->rest.base[0] == OBJECT_SETTLED;
+    TRY(is_settled ? settled_object_decode(in, state, key) : marked_object_decode(in, state, key));
+    struct consumption *group = group_at(state, *key);
+    if (group == NULL || group->unacked_count > 0 || group->order != NULL ||
+        key->queue >= LITE_QUEUE_FIRST)
+        return STATUS_INVALID;
+    consumption_make_large(group);
+    group->missing = (struct consumption_slice){ CONSUMPTION_DELIVERIES, 0 };
+    return STATUS_OK;
+}
+
 enum status checkpoint_object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
     uint8_t kind;
 
+    if (reader_left(in) > 0 && in->rest.base[0] == OBJECT_LARGE)
+        return large_object_decode(in, state, key);
     if (reader_left(in) > 0 && in->rest.base[0] == OBJECT_CUSTODY)
         return custody_object_decode(in, state, key);
     if (reader_left(in) > 0 && in->rest.base[0] == OBJECT_SETTLED)
@@ -556,6 +634,41 @@ enum status checkpoint_object_decode(
                : STATUS_INVALID;
 }
 
+/* Behind a gap, records about the position may be missing between the parts. So its slices count
+ * only if they come in the same part as its object. */
+static enum status load_slice(struct reader *in, struct shard_state *state, bool is_with_object)
+{
+    struct consumption *group = group_at(state, state->sliced);
+    struct reader slice;
+    uint32_t size_bytes;
+    uint8_t kind;
+
+    TRY(reader_u8(in, &kind));
+    TRY(reader_u32_le(in, &size_bytes));
+    TRY(reader_bytes(in, size_bytes, &slice.rest));
+    if (state->has_gap && !is_with_object)
+        return STATUS_OK;
+    if (group == NULL)
+        return STATUS_CORRUPT;
+    enum status status = slice_decode(&slice, group);
+    shard_state_schedule(state, group);
+    return status == STATUS_OK && reader_left(&slice) > 0 ? STATUS_INVALID : status;
+}
+
+/* No further slice of the last large position will come. */
+static enum status end_slices(struct shard_state *state)
+{
+    struct consumption *group = group_at(state, state->sliced);
+
+    if (group == NULL || !consumption_is_partial(group))
+        return STATUS_OK;
+    if (!state->has_gap)
+        return STATUS_CORRUPT;
+    slice_give_up(group);
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
 /* All objects of [loaded, end), in key order. */
 static enum status load_part(struct shard_state *state, const struct record_checkpoint *part)
 {
@@ -567,7 +680,13 @@ static enum status load_part(struct shard_state *state, const struct record_chec
     if (!state->is_loading || shard_state_key_compare(end, state->loaded) < 0)
         return STATUS_CORRUPT;
     while (reader_left(&in) > 0) {
+        if (in.rest.base[0] == OBJECT_LARGE_SLICE) {
+            TRY(load_slice(&in, state, !is_first));
+            continue;
+        }
+        TRY(end_slices(state));
         TRY(checkpoint_object_decode(&in, state, &key));
+        state->sliced = key;
         int order = shard_state_key_compare(key, at);
         if (order < 0 || (order == 0 && !is_first))
             return STATUS_CORRUPT;
@@ -578,7 +697,7 @@ static enum status load_part(struct shard_state *state, const struct record_chec
     }
     state->loaded = end;
     state->is_loading = !part->is_last;
-    return STATUS_OK;
+    return part->is_last ? end_slices(state) : STATUS_OK;
 }
 
 static enum status fold_begin(

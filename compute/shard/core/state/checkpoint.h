@@ -21,6 +21,8 @@
  * A queue that a mirror writes to stands between 48:u8 and its lanes (lane_set.h).
  * Around all that, a queue with readers has 56:u8 and its readers (reader_set.h).
  * Around that again, a queue with handled dead letters has 64:u8 and their offsets (offset_set.h).
+ * Around all that again, a large position has 96:u8. Its kind is 2, 3, 4 or 9, with no deliveries.
+ * Its slices follow it, also in later parts, each as 104:u8 size:u32 and what slice.h encodes.
  * Kinds 20 and 21 are in lite_state.h. */
 #pragma once
 
@@ -34,7 +36,7 @@ static_assert(CHECKPOINT_QUEUE_BYTES_MAX < RECORD_PART_BYTES_MAX, "a queue fits"
 static_assert(40 +
                       (CONSUMPTION_ENTRY_BYTES + ORDER_ENTRY_BYTES + CUSTODY_ENTRY_BYTES) *
                           CONSUMPTION_UNACKED_MAX +
-                      ORDER_LANE_BYTES * ORDER_LANES_MAX + 128 <
+                      ORDER_LANE_BYTES * CONSUMPTION_UNACKED_MAX + 128 <
                   RECORD_PART_BYTES_MAX,
     "a group fits");
 static_assert(40 + (CONSUMPTION_ENTRY_BYTES + CUSTODY_ENTRY_BYTES) * CONSUMPTION_UNACKED_MAX +
@@ -52,6 +54,9 @@ struct checkpoint_writer {
     uint32_t part_bytes;
     uint32_t part_count;
     struct state_key at; /* the next part begins here */
+    /* Before that, it continues with this slice of this large position. */
+    struct consumption_slice slice;
+    struct state_key sliced;
 };
 
 void checkpoint_object_encode(struct writer *out, const struct shard_queue *queue,

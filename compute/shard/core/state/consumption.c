@@ -1,12 +1,10 @@
-/* Deliveries in a sorted array with holes, and in a heap by time. */
+/* Deliveries in a table by offset, and in a heap by time. */
 #include "compute/shard/core/state/consumption.h"
 
 #include "base/assert.h"
 #include "compute/shard/core/state/aside.h"
 #include "compute/shard/core/state/order.h"
 #include "net/proto/handled.h"
-
-#define CAPACITY_FIRST 8
 
 void consumption_init(struct consumption *consumption, struct mem *mem, struct group_id group)
 {
@@ -15,48 +13,54 @@ void consumption_init(struct consumption *consumption, struct mem *mem, struct g
     heap_init(&consumption->ready, mem);
 }
 
-void consumption_deinit(struct consumption *consumption)
+/* Removing a million deliveries one by one would stall the event loop.
+ * Precondition: none of them is in a lane. */
+static void drop_all(struct consumption *consumption)
 {
     struct mem *mem = consumption->by_time.mem;
+    struct unacked *entry;
 
-    if (consumption->order != NULL)
-        order_destroy(consumption->order);
     aside_destroy(consumption->aside);
+    consumption->aside = NULL;
     offset_set_clear(&consumption->waiting, mem);
     heap_deinit(&consumption->by_time);
     heap_deinit(&consumption->ready);
-    for (uint32_t i = 0; i < consumption->count; i++)
-        mem_free(mem, consumption->slots[consumption->first + i].entry);
-    mem_free(mem, consumption->slots);
+    for (uint32_t at = 0; (entry = consumption_next(consumption, &at)) != NULL;)
+        mem_free(mem, entry);
+    sorted_table_clear(&consumption->deliveries, mem);
+    sorted_table_clear(&consumption->watched, mem);
+    consumption->unacked_count = consumption->renewed_count = consumption->unsure_count = 0;
 }
 
-/* Index (from `first`) of the first slot whose offset is >= `offset`. */
-static uint32_t slot_index(const struct consumption *consumption, uint64_t offset)
+void consumption_deinit(struct consumption *consumption)
 {
-    const struct unacked_slot *slots = consumption->slots + consumption->first;
-    uint32_t low = 0, high = consumption->count;
-    uint64_t step = high == 0 ? 0 : offset - slots[0].offset;
-
-    if (step < high && slots[step].offset == offset) /* without a filter they have no gaps */
-        return (uint32_t)step;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (slots[middle].offset < offset)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    if (consumption->order != NULL)
+        order_destroy(consumption->order);
+    drop_all(consumption);
 }
 
-struct unacked *consumption_find(const struct consumption *consumption, uint64_t offset)
+/* Keeps `watched` right after a change of the delivery's client or custody. */
+static void watch(struct consumption *consumption, struct unacked *entry)
 {
-    if (consumption->count == 0)
-        return NULL;
-    uint32_t i = slot_index(consumption, offset);
-    const struct unacked_slot *slot = consumption->slots + consumption->first + i;
-    return i < consumption->count && slot->offset == offset ? slot->entry : NULL;
+    bool is_watched =
+        entry->client != 0 || (entry->custody != CUSTODY_PLAIN && entry->custody != CUSTODY_FAILED);
+
+    if (!consumption->is_large || is_watched == entry->is_watched)
+        return;
+    entry->is_watched = is_watched;
+    if (is_watched)
+        sorted_table_add(&consumption->watched, consumption->by_time.mem, entry->offset, entry);
+    else
+        sorted_table_remove(&consumption->watched, consumption->by_time.mem, entry->offset, entry);
+}
+
+void consumption_make_large(struct consumption *consumption)
+{
+    struct unacked *entry;
+
+    consumption->is_large = true;
+    for (uint32_t at = 0; (entry = consumption_next(consumption, &at)) != NULL;)
+        watch(consumption, entry);
 }
 
 struct unacked *consumption_first_due(const struct consumption *consumption)
@@ -143,9 +147,10 @@ uint32_t consumption_due(
 uint32_t consumption_announce(struct consumption *consumption, uint64_t now_ms)
 {
     struct heap_node *first;
-    uint32_t count = 0;
+    uint32_t count = 0, max = consumption->is_large ? CONSUMPTION_ANNOUNCE_MAX : UINT32_MAX;
 
-    while ((first = heap_first(&consumption->by_time)) != NULL && first->key <= now_ms) {
+    while (count < max && (first = heap_first(&consumption->by_time)) != NULL &&
+           first->key <= now_ms) {
         heap_remove(&consumption->by_time, first);
         CONTAINER_OF(first, struct unacked, by_time)->is_ready = true;
         heap_insert(&consumption->ready, first);
@@ -164,74 +169,35 @@ uint64_t consumption_wake_at_ms(const struct consumption *consumption)
     return at_ms;
 }
 
-/* Holes out, the rest down; grows only if more than half is in use. */
-static void reserve_one(struct consumption *consumption)
+static struct unacked *entry_create(
+    struct consumption *consumption, uint64_t offset, uint32_t attempt, uint64_t visible_at_ms)
 {
-    if (consumption->first + consumption->count < consumption->capacity)
-        return;
-    if (consumption->unacked_count > consumption->capacity / 2 || consumption->capacity == 0) {
-        uint32_t capacity = consumption->capacity == 0 ? CAPACITY_FIRST : 2 * consumption->capacity;
+    struct mem *mem = consumption->by_time.mem;
+    struct unacked *entry = (struct unacked *)mem_alloc(mem, sizeof(*entry));
 
-        consumption->slots = (struct unacked_slot *)mem_realloc(
-            consumption->by_time.mem, consumption->slots, capacity * sizeof(consumption->slots[0]));
-        consumption->capacity = capacity;
-    }
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < consumption->count; i++) {
-        struct unacked_slot slot = consumption->slots[consumption->first + i];
-
-        if (slot.entry != NULL)
-            consumption->slots[kept++] = slot;
-    }
-    ASSERT(kept == consumption->unacked_count);
-    consumption->first = 0;
-    consumption->count = kept;
+    ASSERT(consumption->unacked_count < consumption_max(consumption));
+    entry->offset = offset;
+    entry->attempt = attempt;
+    entry->by_time.key = visible_at_ms;
+    heap_insert(&consumption->by_time, &entry->by_time);
+    sorted_table_add(&consumption->deliveries, mem, offset, entry);
+    consumption->unacked_count++;
+    return entry;
 }
 
 enum status consumption_add(
     struct consumption *consumption, uint64_t offset, uint32_t attempt, uint64_t visible_at_ms)
 {
-    if (consumption->unacked_count >= CONSUMPTION_UNACKED_MAX)
+    if (consumption->unacked_count >= consumption_max(consumption) ||
+        !sorted_table_is_below(&consumption->deliveries, offset))
         return STATUS_CORRUPT; /* no owner writes that */
-    reserve_one(consumption);
-    struct unacked_slot *slot = consumption->slots + consumption->first + consumption->count;
-    if (consumption->count > 0 && slot[-1].offset >= offset)
-        return STATUS_CORRUPT;
-    struct unacked *entry =
-        (struct unacked *)mem_alloc(consumption->by_time.mem, sizeof(struct unacked));
-    entry->offset = offset;
-    entry->attempt = attempt;
-    entry->by_time.key = visible_at_ms;
-    heap_insert(&consumption->by_time, &entry->by_time);
-    *slot = (struct unacked_slot){ offset, entry };
-    consumption->count++;
-    consumption->unacked_count++;
+    (void)entry_create(consumption, offset, attempt, visible_at_ms);
     return STATUS_OK;
 }
 
-/* A hole beside its place takes it; else the slots up to the next hole move. */
 struct unacked *consumption_insert(struct consumption *consumption, uint64_t offset)
 {
-    ASSERT(consumption->unacked_count < CONSUMPTION_UNACKED_MAX);
-    reserve_one(consumption);
-    struct unacked_slot *slots = consumption->slots + consumption->first;
-    uint32_t i = slot_index(consumption, offset);
-    if (i > 0 && slots[i - 1].entry == NULL &&
-        (i == consumption->count || slots[i].offset > offset))
-        i--;
-    uint32_t hole = i;
-    while (hole < consumption->count && slots[hole].entry != NULL)
-        hole++;
-    consumption->count += hole == consumption->count;
-    memmove(slots + i + 1, slots + i, (hole - i) * sizeof(slots[0]));
-    struct unacked *entry =
-        (struct unacked *)mem_alloc(consumption->by_time.mem, sizeof(struct unacked));
-    entry->offset = offset;
-    entry->attempt = 1;
-    heap_insert(&consumption->by_time, &entry->by_time);
-    slots[i] = (struct unacked_slot){ offset, entry };
-    consumption->unacked_count++;
-    return entry;
+    return entry_create(consumption, offset, 1, 0);
 }
 
 void consumption_move(struct consumption *consumption, struct unacked *entry, uint32_t attempt,
@@ -249,17 +215,35 @@ void consumption_move(struct consumption *consumption, struct unacked *entry, ui
         order_on_move(entry, before_ms);
 }
 
-void consumption_set_client(struct consumption *consumption, struct unacked *entry, uint64_t client,
-    uint64_t renew_until_ms, uint64_t receive)
+static inline void set_holder(struct consumption *consumption, struct unacked *entry,
+    uint64_t client, uint64_t renew_until_ms, uint64_t receive)
 {
     consumption->renewed_count += client != 0;
     consumption->renewed_count -= entry->client != 0;
     entry->client = client;
-    entry->custody = CUSTODY_PLAIN;
     entry->renew_until_ms = client == 0 ? 0 : renew_until_ms;
     consumption_arrived(consumption, entry);
     entry->receive = client == 0 ? 0 : receive;
     consumption->unsure_count += entry->receive != 0;
+}
+
+void consumption_set_client(struct consumption *consumption, struct unacked *entry, uint64_t client,
+    uint64_t renew_until_ms, uint64_t receive)
+{
+    set_holder(consumption, entry, client, renew_until_ms, receive);
+    entry->custody = CUSTODY_PLAIN;
+    if (consumption->is_large)
+        watch(consumption, entry);
+}
+
+void consumption_set_custody(
+    struct consumption *consumption, struct unacked *entry, uint8_t custody)
+{
+    if (custody != CUSTODY_PLAIN && custody != CUSTODY_OVERDUE && custody != CUSTODY_ALONE)
+        set_holder(consumption, entry, 0, 0, 0);
+    entry->custody = custody;
+    consumption->has_custody = true;
+    watch(consumption, entry);
 }
 
 void consumption_arrived(struct consumption *consumption, struct unacked *entry)
@@ -271,14 +255,11 @@ void consumption_arrived(struct consumption *consumption, struct unacked *entry)
 uint32_t consumption_laneless(
     const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max)
 {
-    uint32_t count = 0;
+    uint32_t at = sorted_table_seek(&consumption->deliveries, from), count = 0;
+    struct unacked *entry;
 
-    if (consumption->count == 0)
-        return 0;
-    for (uint32_t i = slot_index(consumption, from); i < consumption->count && count < max; i++) {
-        struct unacked *entry = consumption->slots[consumption->first + i].entry;
-
-        if (entry != NULL && entry->lane == NULL)
+    while (count < max && (entry = consumption_next(consumption, &at)) != NULL) {
+        if (entry->lane == NULL)
             out[count++] = entry;
     }
     return count;
@@ -289,59 +270,42 @@ uint32_t consumption_oldest(
 {
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < consumption->count && count < max; i++) {
-        if (consumption->slots[consumption->first + i].entry != NULL)
-            out[count++] = consumption->slots[consumption->first + i].entry;
-    }
+    for (uint32_t at = 0; count < max && count < consumption->unacked_count; count++)
+        out[count] = consumption_next(consumption, &at);
     return count;
 }
 
-static void drop_slot(struct consumption *consumption, struct unacked_slot *slot)
+static void drop(struct consumption *consumption, struct unacked *entry)
 {
-    if (slot->entry == NULL)
-        return;
-    unlist(consumption, slot->entry);
-    consumption_set_client(consumption, slot->entry, 0, 0, 0);
-    if (slot->entry->lane != NULL)
-        order_on_drop(slot->entry);
-    mem_free(consumption->by_time.mem, slot->entry);
-    slot->entry = NULL;
+    unlist(consumption, entry);
+    consumption_set_client(consumption, entry, 0, 0, 0);
+    if (entry->lane != NULL)
+        order_on_drop(entry);
+    sorted_table_remove(&consumption->deliveries, consumption->by_time.mem, entry->offset, entry);
+    mem_free(consumption->by_time.mem, entry);
     ASSERT(consumption->unacked_count > 0);
-    consumption->unacked_count--;
-}
-
-/* Holes at the front are no slots any more. */
-static void advance(struct consumption *consumption)
-{
-    while (consumption->count > 0 && consumption->slots[consumption->first].entry == NULL) {
-        consumption->first++;
-        consumption->count--;
-    }
-    if (consumption->count == 0)
-        consumption->first = 0;
+    if (--consumption->unacked_count > 0 ||
+        consumption->by_time.capacity <= CONSUMPTION_UNACKED_MAX)
+        return;
+    heap_deinit(&consumption->by_time); /* a heap does not shrink by itself */
+    heap_deinit(&consumption->ready);
 }
 
 void consumption_remove(struct consumption *consumption, uint64_t offset)
 {
-    if (consumption->count == 0)
-        return;
-    uint32_t i = slot_index(consumption, offset);
-    struct unacked_slot *slot = consumption->slots + consumption->first + i;
-    if (i < consumption->count && slot->offset == offset)
-        drop_slot(consumption, slot);
-    advance(consumption);
+    struct unacked *entry = consumption_find(consumption, offset);
+
+    if (entry != NULL)
+        drop(consumption, entry);
 }
 
 void consumption_trim(struct consumption *consumption, uint64_t offset)
 {
-    for (uint32_t i = 0; i < consumption->count; i++) {
-        struct unacked_slot *slot = consumption->slots + consumption->first + i;
+    struct unacked *entry;
 
-        if (slot->offset >= offset)
-            break;
-        drop_slot(consumption, slot);
-    }
-    advance(consumption);
+    for (uint32_t at = 0;
+         (entry = consumption_next(consumption, &at)) != NULL && entry->offset < offset; at = 0)
+        drop(consumption, entry);
     consumption_skip(consumption, offset);
 }
 
@@ -356,20 +320,14 @@ void consumption_skip(struct consumption *consumption, uint64_t offset)
 
 uint32_t consumption_count_below(const struct consumption *consumption, uint64_t offset)
 {
-    uint32_t end = consumption->count == 0 ? 0 : slot_index(consumption, offset), count = 0;
-
-    for (uint32_t i = 0; i < end; i++)
-        count += consumption->slots[consumption->first + i].entry != NULL;
-    return count;
+    return sorted_table_count_below(&consumption->deliveries, offset);
 }
 
 void consumption_set_back(struct consumption *consumption, uint64_t back_ms)
 {
-    for (uint32_t i = 0; i < consumption->count; i++) {
-        struct unacked *entry = consumption->slots[consumption->first + i].entry;
+    struct unacked *entry;
 
-        if (entry == NULL)
-            continue;
+    for (uint32_t at = 0; (entry = consumption_next(consumption, &at)) != NULL;) {
         /* In place: all keys change alike, and heaps are ordered by what differs. */
         entry->by_time.key -= u64_min(entry->by_time.key, back_ms);
         entry->renew_until_ms -= u64_min(entry->renew_until_ms, back_ms);
@@ -383,12 +341,7 @@ void consumption_reset(struct consumption *consumption, uint64_t offset)
 {
     if (consumption->order != NULL)
         order_clear(consumption->order);
-    for (uint32_t i = 0; i < consumption->count; i++)
-        drop_slot(consumption, consumption->slots + consumption->first + i);
-    advance(consumption);
-    offset_set_clear(&consumption->waiting, consumption->by_time.mem);
-    aside_destroy(consumption->aside);
-    consumption->aside = NULL;
+    drop_all(consumption);
     consumption->next = offset;
     consumption->filtered_from = consumption->checked_ms = 0;
     consumption->read_offset = 0;
@@ -398,11 +351,11 @@ void consumption_reset(struct consumption *consumption, uint64_t offset)
 
 uint64_t consumption_committed(const struct consumption *consumption)
 {
-    uint64_t first = consumption->next;
+    uint32_t at = 0;
+    const struct sorted_slot *first = sorted_table_next(&consumption->deliveries, &at);
 
-    if (consumption->count > 0)
-        first = consumption->slots[consumption->first].offset; /* advance(): never a hole */
-    return u64_min(first, consumption_first_waiting(consumption));
+    return u64_min(
+        first == NULL ? consumption->next : first->key, consumption_first_waiting(consumption));
 }
 
 uint64_t consumption_waiting(const struct consumption *consumption)
@@ -446,7 +399,7 @@ enum status consumption_fold_wait(
         has_space = offset_set_add(&consumption->waiting, mem, wait->word, bits);
     else if (wait->kind == RECORD_WAIT_TAKE)
         has_space =
-            consumption->unacked_count + offset_set_bit_count(bits) <= CONSUMPTION_UNACKED_MAX;
+            consumption->unacked_count + offset_set_bit_count(bits) <= consumption_max(consumption);
     if (!has_space && has_gap) /* the records that made space are lost: all is delivered again */
         consumption_reset(consumption,
             u64_min(consumption_committed(consumption), offset_set_lowest(wait->word, bits)));
@@ -457,7 +410,8 @@ enum status consumption_fold_wait(
     for (; wait->kind == RECORD_WAIT_TAKE && bits != 0; bits &= bits - 1) {
         uint64_t offset = offset_set_lowest(wait->word, bits);
 
-        if (consumption_find(consumption, offset) == NULL)
+        if (consumption_knows_offset(consumption, offset) &&
+            consumption_find(consumption, offset) == NULL)
             (void)consumption_insert(consumption, offset);
     }
     return STATUS_OK;
@@ -492,7 +446,8 @@ static uint64_t count_waiting(const struct offset_set *set, uint64_t from, uint6
 }
 
 /* A lane knows how many of its messages wait, but not where they are. So its count is exact only if
- * all of them lie in the range, and if no earlier range has ended within the lane. */
+ * all of them lie in the range, and if no earlier range has ended within the lane. Very
+ * many lanes are not examined one by one. */
 static uint64_t count_in_lanes(const struct consumption *consumption, uint64_t end, bool *is_bound)
 {
     const struct order *order = consumption->order;
@@ -501,8 +456,13 @@ static uint64_t count_in_lanes(const struct consumption *consumption, uint64_t e
     end = u64_min(end, consumption->next);
     if (first >= end)
         return 0;
-    for (uint32_t i = 0; i < order->lanes.count; i++) {
-        const struct order_lane *lane = order->lanes.slots[i].lane;
+    bool has_many = order->lanes.count > CONSUMPTION_UNACKED_MAX;
+    if (has_many) {
+        count = order->waiting_count;
+        *is_bound |= end < consumption->next || consumption->settled != 0;
+    }
+    const struct order_lane *lane;
+    for (uint32_t at = 0; !has_many && (lane = order_next(order, &at)) != NULL;) {
         uint64_t from = u64_max(lane->from, first), to = u64_min(lane->last + 1, end);
 
         if (lane->waiting_count == 0 || from >= to)
@@ -527,19 +487,37 @@ uint64_t consumption_count_unread(
 
 uint64_t consumption_first_hidden(const struct consumption *consumption)
 {
-    for (uint32_t i = 0; i < consumption->count; i++) {
-        const struct unacked *entry = consumption->slots[consumption->first + i].entry;
+    const struct unacked *entry;
 
-        if (entry != NULL && !entry->is_ready)
+    for (uint32_t at = 0, left = CONSUMPTION_UNACKED_MAX;
+         (entry = consumption_next(consumption, &at)) != NULL; left--) {
+        if (!entry->is_ready || left == 0)
             return entry->offset;
     }
     return consumption->next;
 }
 
+/* By what is in use, not by the capacity of arrays: that does not fall when deliveries end. */
+uint64_t consumption_memory(const struct consumption *consumption)
+{
+    const size_t delivery_bytes =
+        sizeof(struct unacked) + sizeof(struct sorted_slot) + sizeof(struct heap_node *);
+    uint32_t aside_count = consumption->aside == NULL ? 0 : consumption->aside->entries.count;
+
+    return sizeof(*consumption) + consumption->unacked_count * delivery_bytes +
+           consumption->watched.count * sizeof(struct sorted_slot) +
+           aside_count * sizeof(struct aside_item) +
+           consumption->waiting.word_count * sizeof(struct offset_word) +
+           (consumption->order == NULL ? 0 : order_memory(consumption->order));
+}
+
 size_t consumption_bytes(const struct consumption *consumption)
 {
-    return 30 + (size_t)consumption->unacked_count * CONSUMPTION_ENTRY_BYTES +
-           (size_t)consumption->waiting.word_count * OFFSET_SET_WORD_BYTES +
+    size_t size_bytes = 30 + (size_t)consumption->waiting.word_count * OFFSET_SET_WORD_BYTES;
+
+    if (consumption->is_large)
+        return size_bytes;
+    return size_bytes + (size_t)consumption->unacked_count * CONSUMPTION_ENTRY_BYTES +
            (consumption->order == NULL ? 0 : order_bytes(consumption->order));
 }
 
@@ -553,15 +531,13 @@ enum consumption_form consumption_form(const struct consumption *consumption)
 void consumption_encode(
     struct writer *out, const struct consumption *consumption, enum consumption_form form)
 {
+    const struct unacked *entry;
     uint64_t last_offset = 0;
 
     writer_varint(out, consumption->next);
-    writer_varint(out, consumption->unacked_count);
-    for (uint32_t i = 0; i < consumption->count; i++) {
-        const struct unacked *entry = consumption->slots[consumption->first + i].entry;
-
-        if (entry == NULL)
-            continue;
+    writer_varint(out, consumption->is_large ? 0 : consumption->unacked_count);
+    for (uint32_t at = 0;
+         !consumption->is_large && (entry = consumption_next(consumption, &at)) != NULL;) {
         writer_varint(out, entry->offset - last_offset);
         writer_varint(out, entry->attempt);
         writer_varint(out, entry->by_time.key);
@@ -575,10 +551,9 @@ void consumption_encode(
     }
 }
 
-static enum status client_decode(
-    struct reader *in, struct consumption *consumption, enum consumption_form form)
+static enum status client_decode(struct reader *in, struct consumption *consumption,
+    struct unacked *entry, enum consumption_form form)
 {
-    struct unacked *entry = consumption->slots[consumption->first + consumption->count - 1].entry;
     uint64_t client, renew_until_ms = 0, receive = 0;
 
     TRY(reader_u64_le(in, &client));
@@ -595,7 +570,7 @@ enum status consumption_decode(
 {
     uint64_t count, offset = 0;
 
-    ASSERT(consumption->count == 0);
+    ASSERT(consumption->unacked_count == 0);
     TRY(reader_varint(in, &consumption->next));
     TRY(reader_varint(in, &count));
     if (count > CONSUMPTION_UNACKED_MAX || count > reader_left(in) / 3)
@@ -613,7 +588,7 @@ enum status consumption_decode(
             return STATUS_INVALID;
         TRY(consumption_add(consumption, offset, (uint32_t)attempt, visible_at_ms));
         if (form >= CONSUMPTION_CLIENTS)
-            TRY(client_decode(in, consumption, form));
+            TRY(client_decode(in, consumption, consumption_find(consumption, offset), form));
     }
     return STATUS_OK;
 }

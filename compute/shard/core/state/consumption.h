@@ -2,17 +2,23 @@
  * delivered, `unacked` are the deliveries before it that nobody acknowledged yet. Offsets below
  * `next` that are not unacked are done; so the committed offset is that of the first unacked one,
  * or `next`. Other offsets below `next` may wait: in the lanes of an ordered group (order.h), or
- * for the filter of another member (core_filter.h). Changed by the fold only. */
+ * for the filter of another member (core_filter.h). Changed by the fold only.
+ *
+ * A LARGE record makes a position large, for as long as it exists. It may then have millions of
+ * deliveries, most of them waiting retries, and checkpoints store it in slices (slice.h). */
 #pragma once
 
 #include "base/heap.h"
 #include "base/reader.h"
 #include "base/writer.h"
+#include "compute/shard/core/sorted_table.h"
 #include "compute/shard/core/state/offset_set.h"
 #include "net/proto/ids.h"
 
-#define CONSUMPTION_UNACKED_MAX 32768u /* hard; the owner's own limit lies below */
-#define CONSUMPTION_ENTRY_BYTES 51u    /* of one delivery, encoded, at most */
+#define CONSUMPTION_UNACKED_MAX  32768u     /* hard; the owner's own limit lies below */
+#define CONSUMPTION_LARGE_MAX    (1u << 23) /* the same for a large position */
+#define CONSUMPTION_ENTRY_BYTES  51u        /* of one delivery, encoded, at most */
+#define CONSUMPTION_ANNOUNCE_MAX 8192u      /* in one call, so that the event loop gets its turn */
 
 struct aside;
 struct aside_item;
@@ -24,11 +30,12 @@ struct record_wait;
 
 struct unacked {
     struct heap_node by_time; /* key: visible_at_ms */
-    bool is_ready;            /* in `ready` instead of `by_time` */
-    bool is_suspended;        /* of a lite topic: its next delivery has the same attempt */
+    bool is_ready : 1;        /* in `ready` instead of `by_time` */
+    bool is_suspended : 1;    /* of a lite topic: its next delivery has the same attempt */
+    bool is_undisturbed : 1;  /* not of the log: this owner knows that its trial is truly alone */
+    bool is_watched : 1;      /* in consumption.watched */
     uint8_t custody;          /* enum custody, of the newest delivery */
     uint8_t trial_count;      /* how often it was tried alone */
-    bool is_undisturbed;      /* not of the log: this owner knows that its trial is truly alone */
     uint32_t attempt;         /* of the newest delivery */
     uint64_t offset;
     /* Renewed while this client lives, until then; 0: not. */
@@ -39,9 +46,13 @@ struct unacked {
     struct aside_item *aside; /* not of the log; NULL: it is not set aside */
 };
 
-struct unacked_slot {
-    uint64_t offset;
-    struct unacked *entry; /* owned; NULL: acknowledged */
+/* The numbers are stored. */
+enum consumption_slice_kind { CONSUMPTION_NO_SLICE, CONSUMPTION_DELIVERIES, CONSUMPTION_LANES };
+
+/* Where a slice begins. */
+struct consumption_slice {
+    enum consumption_slice_kind kind;
+    uint64_t from; /* an offset, or the key of a lane */
 };
 
 /* What is known of deliveries: each form came with a format, and is written where it is needed. */
@@ -56,6 +67,7 @@ struct consumption {
     uint64_t reset_mark; /* 1 + the position of the block with its last RESET; 0: it had none */
     uint8_t marks;       /* of its last MARKS record */
     bool is_copied;      /* a mirror has set it, and the group has not consumed here since */
+    bool is_large;
     /* Offsets below it were finished, counted as lost, or stored before the group began. After a
      * reset they may be delivered again, but they can no longer be lost. */
     uint64_t settled;
@@ -73,17 +85,23 @@ struct consumption {
     uint64_t lite_start; /* 1 + the offset where it goes on after the batch that is out; 0: none */
     struct shard_queue *lite_resent; /* borrowed: its resent copies; set while it has subscribers */
 
+    struct sorted_table deliveries; /* by offset; the items are owned */
+    /* While a checkpoint is loaded: this slice and all later ones have not come yet. */
+    struct consumption_slice missing;
+
     /* private */
-    struct unacked_slot *slots; /* by offset, with holes */
-    uint32_t first, count, capacity;
+    struct sorted_table watched; /* of a large position: see consumption_next_watched() */
     struct heap by_time;
     struct heap_node due; /* in shard_state.due: key is when the first of by_time becomes visible */
 
     /* Not of the log, nothing that is decided depends on it but its order: deliveries that are
      * visible again and were announced to parked polls. */
     struct heap ready;
-    struct aside *aside; /* owned; NULL: nothing waits for a filter */
-    bool is_draining;    /* the group has become ordered, and `waiting` has to empty first */
+    struct aside *aside;  /* owned; NULL: nothing waits for a filter */
+    bool is_draining;     /* the group has become ordered, and `waiting` has to empty first */
+    bool is_being_sliced; /* the open checkpoint has its object, and lacks some slices */
+    bool owes_fresh;      /* its retries have used up a receive, so the next prefers new messages */
+    uint64_t blocked_ms;  /* since when a limit keeps it from new messages; 0: none does */
     /* Where the last fresh receive stopped: messages from `read_offset` on are in blocks from
      * `read_position` on. */
     uint64_t read_offset, read_position;
@@ -104,13 +122,46 @@ struct consumption {
 
 void consumption_init(struct consumption *consumption, struct mem *mem, struct group_id group);
 void consumption_deinit(struct consumption *consumption);
-struct unacked *consumption_find(const struct consumption *consumption, uint64_t offset);
+/* The fold of a LARGE. */
+void consumption_make_large(struct consumption *consumption);
+
+/* Returns how many deliveries the fold accepts, and how many lanes. */
+static inline uint32_t consumption_max(const struct consumption *consumption)
+{
+    return consumption->is_large ? CONSUMPTION_LARGE_MAX : CONSUMPTION_UNACKED_MAX;
+}
+
+static inline bool consumption_is_partial(const struct consumption *consumption)
+{
+    return consumption->missing.kind != CONSUMPTION_NO_SLICE;
+}
+
+/* These return false if a later slice brings that delivery, or the rest of that lane. */
+static inline bool consumption_knows_offset(const struct consumption *consumption, uint64_t offset)
+{
+    return consumption->missing.kind != CONSUMPTION_DELIVERIES ||
+           offset < consumption->missing.from;
+}
+
+static inline bool consumption_knows_lane(const struct consumption *consumption, uint64_t key)
+{
+    return !consumption_is_partial(consumption) ||
+           (consumption->missing.kind == CONSUMPTION_LANES && key < consumption->missing.from);
+}
+
+static inline struct unacked *consumption_find(
+    const struct consumption *consumption, uint64_t offset)
+{
+    return (struct unacked *)sorted_table_find(&consumption->deliveries, offset);
+}
+
 /* The first to become visible, NULL: none. */
 struct unacked *consumption_first_due(const struct consumption *consumption);
 /* Up to `max` deliveries that are visible again by now_ms, earliest first; returns how many. */
 uint32_t consumption_due(
     struct consumption *consumption, uint64_t now_ms, struct unacked **out, uint32_t max);
-/* What is visible by now_ms counts as announced from here on; how many were not before. */
+/* What is visible by now_ms counts as announced from here on; how many were not before. A large
+ * position stops at CONSUMPTION_ANNOUNCE_MAX. */
 uint32_t consumption_announce(struct consumption *consumption, uint64_t now_ms);
 /* When the first that is not announced becomes visible; UINT64_MAX: none. */
 uint64_t consumption_wake_at_ms(const struct consumption *consumption);
@@ -123,6 +174,9 @@ void consumption_move(struct consumption *consumption, struct unacked *entry, ui
     uint64_t visible_at_ms);
 void consumption_set_client(struct consumption *consumption, struct unacked *entry, uint64_t client,
     uint64_t renew_until_ms, uint64_t receive);
+/* Also ends the client's hold, unless the custody is CUSTODY_OVERDUE or CUSTODY_ALONE. */
+void consumption_set_custody(
+    struct consumption *consumption, struct unacked *entry, uint8_t custody);
 /* Its client has it. */
 void consumption_arrived(struct consumption *consumption, struct unacked *entry);
 /* Up to `max` deliveries, by offset; returns how many. */
@@ -132,13 +186,15 @@ uint32_t consumption_oldest(
  * *at starts at 0, and is valid until a delivery is added or removed. NULL: there is no more. */
 static inline struct unacked *consumption_next(const struct consumption *consumption, uint32_t *at)
 {
-    while (*at < consumption->count) {
-        struct unacked *entry = consumption->slots[consumption->first + (*at)++].entry;
-
-        if (entry != NULL)
-            return entry;
-    }
-    return NULL;
+    return (struct unacked *)sorted_table_next_item(&consumption->deliveries, at);
+}
+/* The same, but it may leave out the deliveries that can be neither renewed nor tried alone. These
+ * are the waiting retries. *at stays valid while deliveries are renewed or get a custody. */
+static inline struct unacked *consumption_next_watched(
+    const struct consumption *consumption, uint32_t *at)
+{
+    return (struct unacked *)sorted_table_next_item(
+        consumption->is_large ? &consumption->watched : &consumption->deliveries, at);
 }
 /* Time was set back by so much: what is left of each invisible time stays. */
 void consumption_set_back(struct consumption *consumption, uint64_t back_ms);
@@ -152,7 +208,8 @@ void consumption_skip(struct consumption *consumption, uint64_t offset);
 /* Returns the number of deliveries below `offset`. */
 uint32_t consumption_count_below(const struct consumption *consumption, uint64_t offset);
 uint64_t consumption_committed(const struct consumption *consumption);
-/* The lowest offset of a delivery that was not announced, or `next`. */
+/* The lowest offset of a delivery that was not announced, or `next`. Behind
+ * CONSUMPTION_UNACKED_MAX announced ones it gives up, and returns a lower offset. */
 uint64_t consumption_first_hidden(const struct consumption *consumption);
 /* Messages below `next` that were never delivered: they wait for others of their message group, or
  * for their filter. */
@@ -182,7 +239,10 @@ void consumption_put_back(struct consumption *consumption, struct unacked *entry
 uint32_t consumption_laneless(
     const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max);
 
-/* The oldest one that has all that is known. */
+/* Returns about how much memory it takes, with its deliveries and lanes. */
+uint64_t consumption_memory(const struct consumption *consumption);
+
+/* The oldest one that has all that is known. A large position is encoded without deliveries. */
 enum consumption_form consumption_form(const struct consumption *consumption);
 void consumption_encode(
     struct writer *out, const struct consumption *consumption, enum consumption_form form);

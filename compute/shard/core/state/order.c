@@ -1,6 +1,5 @@
-/* Lanes in a sorted array; the free ones also in a list, the busy ones in a heap. Clients choose
- * the keys, so there is no hash table. What the fold and a checkpoint bring is foreign: refused,
- * never asserted. */
+/* Lanes in a sorted table; the free ones also in a list, the busy ones in a heap. What the fold and
+ * a checkpoint bring is foreign: refused, never asserted. */
 #include "compute/shard/core/state/order.h"
 
 #include "base/assert.h"
@@ -10,52 +9,9 @@
 
 #define CAPACITY_FIRST 4
 
-/* ---- tables ---------------------------------------------------------------------------------- */
-
-uint32_t order_table_index(const struct order_table *table, uint64_t key)
-{
-    uint32_t low = 0, high = table->count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (table->slots[middle].key < key)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
-/* Behind those that have the same key. */
-static void table_add(struct order_table *table, uint64_t key, struct order_lane *lane)
-{
-    uint32_t i = key == UINT64_MAX ? table->count : order_table_index(table, key + 1);
-
-    if (table->count == table->capacity) {
-        table->capacity = table->capacity == 0 ? CAPACITY_FIRST : 2 * table->capacity;
-        table->slots = (struct order_slot *)mem_realloc(
-            lane->order->mem, table->slots, table->capacity * sizeof(table->slots[0]));
-    }
-    memmove(table->slots + i + 1, table->slots + i, (table->count - i) * sizeof(table->slots[0]));
-    table->slots[i] = (struct order_slot){ key, lane };
-    table->count++;
-}
-
-static void table_remove(struct order_table *table, uint64_t key, const struct order_lane *lane)
-{
-    uint32_t i = order_table_index(table, key);
-
-    while (i < table->count && table->slots[i].lane != lane)
-        i++;
-    ASSERT(i < table->count);
-    table->count--;
-    memmove(table->slots + i, table->slots + i + 1, (table->count - i) * sizeof(table->slots[0]));
-}
-
 /* ---- lanes ----------------------------------------------------------------------------------- */
 
-static struct order *order_make(struct consumption *group)
+struct order *order_make(struct consumption *group)
 {
     struct mem *mem = group->by_time.mem;
 
@@ -79,43 +35,42 @@ static void lane_free(struct order_lane *lane)
     mem_free(mem, lane);
 }
 
-/* Removing the lanes one by one would move the sorted tables once for each. */
 void order_clear(struct order *order)
 {
+    struct order_lane *lane;
+
     heap_deinit(&order->busy);
     heap_deinit(&order->by_from);
     heap_deinit(&order->stale_by_time);
-    for (uint32_t i = 0; i < order->lanes.count; i++) {
-        struct order_lane *lane = order->lanes.slots[i].lane;
-
+    for (uint32_t at = 0; (lane = order_next(order, &at)) != NULL;) {
         for (uint32_t k = 0; k < lane->out_count; k++)
             lane->out[k]->lane = NULL;
         lane_free(lane);
     }
-    order->lanes.count = order->attempts.count = order->free_count = order->out_count = 0;
-    order->stale.count = 0;
+    sorted_table_clear(&order->lanes, order->mem);
+    sorted_table_clear(&order->attempts, order->mem);
+    sorted_table_clear(&order->stale, order->mem);
+    order->free_count = order->out_count = order->out_lane_count = 0;
     order->free = NULL;
-    order->waiting_count = order->hint_count = 0;
+    order->waiting_count = order->hint_count = order->laneless_from = 0;
     order->sweep_from = order->sweep_at = order->sweep_position = 0;
 }
 
 void order_destroy(struct order *order)
 {
     order_clear(order);
-    mem_free(order->mem, order->lanes.slots);
-    mem_free(order->mem, order->attempts.slots);
-    mem_free(order->mem, order->stale.slots);
     order->group->order = NULL;
     mem_free(order->mem, order);
 }
 
 struct order_lane *order_find(const struct order *order, uint64_t key)
 {
-    if (order == NULL)
-        return NULL;
-    uint32_t i = order_table_index(&order->lanes, key);
-    return i < order->lanes.count && order->lanes.slots[i].key == key ? order->lanes.slots[i].lane
-                                                                      : NULL;
+    return order == NULL ? NULL : (struct order_lane *)sorted_table_find(&order->lanes, key);
+}
+
+static bool has_lane_space(const struct order *order)
+{
+    return order->lanes.count < consumption_max(order->group);
 }
 
 static struct order_lane *lane_create(struct order *order, uint64_t key)
@@ -124,18 +79,18 @@ static struct order_lane *lane_create(struct order *order, uint64_t key)
 
     lane->key = key;
     lane->order = order;
-    table_add(&order->lanes, key, lane);
+    sorted_table_add(&order->lanes, order->mem, key, lane);
     return lane;
 }
 
 static void lane_set_attempt(struct order_lane *lane, uint64_t attempt_id, uint32_t given_count)
 {
     if (lane->attempt_id != 0)
-        table_remove(&lane->order->attempts, lane->attempt_id, lane);
+        sorted_table_remove(&lane->order->attempts, lane->order->mem, lane->attempt_id, lane);
     lane->attempt_id = attempt_id;
     lane->given_count = attempt_id == 0 ? 0 : given_count;
     if (attempt_id != 0)
-        table_add(&lane->order->attempts, attempt_id, lane);
+        sorted_table_add(&lane->order->attempts, lane->order->mem, attempt_id, lane);
 }
 
 /* What waits begins at `from` now, and is about so much. */
@@ -233,7 +188,7 @@ static void lane_settle(struct order_lane *lane)
     lane_set_free(lane, !is_busy && lane->waiting_count > 0);
     if (is_busy || lane->waiting_count > 0)
         return;
-    table_remove(&order->lanes, lane->key, lane);
+    sorted_table_remove(&order->lanes, order->mem, lane->key, lane);
     lane_free(lane);
 }
 
@@ -267,7 +222,7 @@ uint64_t order_first_waiting(const struct order *order)
 
 uint64_t order_memory(const struct order *order)
 {
-    const size_t lane_bytes = sizeof(struct order_lane) + 3 * sizeof(struct order_slot);
+    const size_t lane_bytes = sizeof(struct order_lane) + 3 * sizeof(struct sorted_slot);
 
     return sizeof(*order) + order->lanes.count * lane_bytes +
            order->stale.count * sizeof(struct unacked) +
@@ -331,6 +286,7 @@ void order_on_drop(const struct unacked *entry)
     order_put_back(lane);
     lane->order->out_count--;
     lane->out_count--;
+    lane->order->out_lane_count -= lane->out_count == 0;
     memmove(lane->out + i, lane->out + i + 1, (lane->out_count - i) * sizeof(lane->out[0]));
     lane_set_attempt(lane, 0, 0);
     if (lane->out_count > 0) {
@@ -351,6 +307,8 @@ static void lane_release(struct order_lane *lane)
     for (uint32_t i = 0; i < lane->out_count; i++)
         lane->out[i]->lane = NULL;
     lane->order->out_count -= lane->out_count;
+    lane->order->out_lane_count--;
+    lane->order->laneless_from = 0;
     lane->out_count = 0;
     lane_set_attempt(lane, 0, 0);
     lane_end_batch(lane);
@@ -389,9 +347,11 @@ void order_trim(struct order *order, uint64_t offset)
 
 void order_set_back(struct order *order, uint64_t back_ms)
 {
-    for (uint32_t i = 0; i < order->lanes.count; i++) {
-        struct heap_node *node = &order->lanes.slots[i].lane->by_time;
-        struct unacked *stale = order->lanes.slots[i].lane->stale;
+    struct order_lane *lane;
+
+    for (uint32_t at = 0; (lane = order_next(order, &at)) != NULL;) {
+        struct heap_node *node = &lane->by_time;
+        struct unacked *stale = lane->stale;
 
         node->key -= u64_min(node->key, back_ms); /* in place, as the deliveries' */
         if (stale == NULL)
@@ -405,21 +365,16 @@ void order_set_back(struct order *order, uint64_t back_ms)
 
 static struct order_lane *stale_lane(const struct order *order, uint64_t offset)
 {
-    uint32_t i = order_table_index(&order->stale, offset);
-
-    return i < order->stale.count && order->stale.slots[i].key == offset
-               ? order->stale.slots[i].lane
-               : NULL;
+    return (struct order_lane *)sorted_table_find(&order->stale, offset);
 }
 
 bool order_stale_add(struct order *order, uint64_t key, const struct unacked *entry)
 {
     struct order_lane *lane = order_find(order, key);
 
-    if (order->group->unacked_count + order->stale.count >= CONSUMPTION_UNACKED_MAX ||
-        stale_lane(order, entry->offset) != NULL ||
-        (lane == NULL ? order->lanes.count >= ORDER_LANES_MAX
-                      : lane->out_count > 0 || lane->stale != NULL))
+    if (order->group->unacked_count + order->stale.count >= consumption_max(order->group) ||
+        order->stale.count == CONSUMPTION_UNACKED_MAX || stale_lane(order, entry->offset) != NULL ||
+        (lane == NULL ? !has_lane_space(order) : lane->out_count > 0 || lane->stale != NULL))
         return false;
     if (lane == NULL)
         lane = lane_create(order, key);
@@ -430,7 +385,7 @@ bool order_stale_add(struct order *order, uint64_t key, const struct unacked *en
         .renew_until_ms = entry->renew_until_ms,
         .receive = entry->receive,
         .lane = lane };
-    table_add(&order->stale, entry->offset, lane);
+    sorted_table_add(&order->stale, order->mem, entry->offset, lane);
     order_stale_move(lane->stale, entry->by_time.key);
     lane_settle(lane);
     return true;
@@ -464,7 +419,7 @@ void order_stale_end(struct unacked *stale)
     ASSERT(lane->aside == NULL);
     if (heap_contains(&stale->by_time))
         heap_remove(&lane->order->stale_by_time, &stale->by_time);
-    table_remove(&lane->order->stale, stale->offset, lane);
+    sorted_table_remove(&lane->order->stale, lane->order->mem, stale->offset, lane);
     mem_free(lane->order->mem, stale);
     lane->stale = NULL;
     lane_end_batch(lane);
@@ -486,7 +441,7 @@ static enum status fold_run(struct order *order, const struct record_run *run)
 {
     struct order_lane *lane = order_find(order, run->key);
 
-    if (lane == NULL && order->lanes.count >= ORDER_LANES_MAX)
+    if (lane == NULL && !has_lane_space(order))
         return STATUS_CORRUPT; /* no owner writes that */
     if (lane == NULL)
         lane = lane_create(order, run->key);
@@ -514,7 +469,8 @@ static enum status fold_line(struct order *order, const struct record_line *line
         return STATUS_CORRUPT;
     for (uint32_t i = 0; i < line->count; i++) {
         group->next = line->runs[i].offset;
-        TRY(fold_run(order, &line->runs[i]));
+        if (consumption_knows_lane(group, line->runs[i].key))
+            TRY(fold_run(order, &line->runs[i]));
     }
     group->next = line->next;
     return STATUS_OK;
@@ -526,7 +482,7 @@ static bool batch_fits(const struct order_lane *lane, const struct record_batch 
 
     if (lane->waiting_count == 0 || lane->out_count > 0 || lane->stale != NULL ||
         batch->from < lane->from ||
-        group->unacked_count + lane->order->stale.count + batch->count > CONSUMPTION_UNACKED_MAX)
+        group->unacked_count + lane->order->stale.count + batch->count > consumption_max(group))
         return false;
     for (uint32_t i = 0; i < batch->count; i++) {
         if (batch->offsets[i] < lane->from || batch->offsets[i] > lane->last ||
@@ -534,6 +490,22 @@ static bool batch_fits(const struct order_lane *lane, const struct record_batch 
             return false;
     }
     return true;
+}
+
+/* A later slice brings the lane's own fields. */
+static enum status fold_partial_batch(struct consumption *group, const struct record_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->count; i++) {
+        uint64_t offset = batch->offsets[i];
+
+        if (!consumption_knows_offset(group, offset))
+            continue;
+        if (offset >= group->next || consumption_find(group, offset) != NULL ||
+            group->unacked_count == consumption_max(group))
+            return STATUS_CORRUPT;
+        TRY(order_attach(group, batch->key, consumption_insert(group, offset)));
+    }
+    return STATUS_OK;
 }
 
 /* They are out and visible, until the DELIVERY behind this record says more. */
@@ -545,6 +517,7 @@ static enum status fold_batch(struct order *order, const struct record_batch *ba
         return STATUS_CORRUPT;
     order->out_count += batch->count;
     if (batch->count > 0) {
+        order->out_lane_count++;
         lane->out = (struct unacked **)mem_alloc(order->mem, batch->count * sizeof(lane->out[0]));
         lane_set_time(lane, 0);
         lane_set_attempt(lane, batch->attempt_id, batch->count);
@@ -570,22 +543,30 @@ static enum status fold_again(struct order *order, const struct record_batch *ag
     return STATUS_OK;
 }
 
-static enum status adopt(struct order *order, uint64_t key, uint64_t offset)
+/* A whole queue may be one lane. Its array grows in steps, so that it is not copied each time. */
+static uint32_t out_capacity(uint32_t count)
 {
-    struct unacked *entry = consumption_find(order->group, offset);
-    struct order_lane *lane = order_find(order, key);
+    return count <= RECORD_ENTRIES_MAX ? count : UINT32_C(1) << (32 - __builtin_clz(count - 1));
+}
 
-    if (entry == NULL || entry->lane != NULL || (lane != NULL && lane->stale != NULL) ||
-        (lane == NULL ? order->lanes.count >= ORDER_LANES_MAX
-                      : lane->waiting_count > 0 && offset >= lane->from))
+enum status order_attach(struct consumption *group, uint64_t key, struct unacked *entry)
+{
+    struct order *order = order_make(group);
+    struct order_lane *lane = order_find(order, key);
+    uint64_t offset = entry->offset;
+
+    if (entry->lane != NULL || (lane != NULL && lane->stale != NULL) ||
+        (lane == NULL ? !has_lane_space(order) : lane->waiting_count > 0 && offset >= lane->from))
         return STATUS_CORRUPT;
     if (lane == NULL)
         lane = lane_create(order, key);
     consumption_put_back(order->group, entry);
     lane_set_time(lane, u64_max(entry->by_time.key, lane->out_count > 0 ? lane->by_time.key : 0));
     lane_set_attempt(lane, 0, 0);
-    lane->out = (struct unacked **)mem_realloc(
-        order->mem, lane->out, (lane->out_count + 1) * sizeof(lane->out[0]));
+    if (out_capacity(lane->out_count) == lane->out_count)
+        lane->out = (struct unacked **)mem_realloc(
+            order->mem, lane->out, out_capacity(lane->out_count + 1) * sizeof(lane->out[0]));
+    order->out_lane_count += lane->out_count == 0;
     uint32_t i = lane->out_count++;
     for (; i > 0 && lane->out[i - 1]->offset > offset; i--)
         lane->out[i] = lane->out[i - 1];
@@ -599,8 +580,15 @@ static enum status adopt(struct order *order, uint64_t key, uint64_t offset)
 static enum status fold_adopt(struct order *order, const struct record_line *line)
 {
     for (uint32_t i = 0; i < line->count; i++) {
-        for (uint32_t k = 0; k < line->runs[i].count; k++)
-            TRY(adopt(order, line->runs[i].key, line->runs[i].offset + k));
+        for (uint32_t k = 0; k < line->runs[i].count; k++) {
+            uint64_t offset = line->runs[i].offset + k;
+            struct unacked *entry = consumption_find(order->group, offset);
+
+            if (entry != NULL)
+                TRY(order_attach(order->group, line->runs[i].key, entry));
+            else if (consumption_knows_offset(order->group, offset))
+                return STATUS_CORRUPT;
+        }
     }
     return STATUS_OK;
 }
@@ -620,12 +608,16 @@ enum status order_fold(struct consumption *group, const struct record *record, b
         return STATUS_OK;
     }
     if (group->waiting.count > 0 ||
-        (group->order == NULL && group->unacked_count > 0 && record->type != RECORD_ADOPT)) {
+        (group->order == NULL && group->unacked_count > 0 && record->type != RECORD_ADOPT &&
+            !consumption_is_partial(group))) {
         if (!has_gap) /* it has messages that no lane knows of */
             return STATUS_CORRUPT;
         consumption_reset(group, consumption_committed(group));
     }
     struct order *order = order_make(group);
+    if ((record->type == RECORD_BATCH || record->type == RECORD_AGAIN) &&
+        !consumption_knows_lane(group, record->batch.key))
+        return record->type == RECORD_BATCH ? fold_partial_batch(group, &record->batch) : STATUS_OK;
     enum status status = record->type == RECORD_LINE    ? fold_line(order, &record->line, has_gap)
                          : record->type == RECORD_BATCH ? fold_batch(order, &record->batch)
                          : record->type == RECORD_ADOPT ? fold_adopt(order, &record->line)
@@ -662,65 +654,65 @@ static void lane_encode(struct writer *out, const struct order_lane *lane)
 /* A lane with nothing but a stale delivery is stored with that (custody_state.h). */
 void order_encode(struct writer *out, const struct order *order)
 {
+    const struct order_lane *lane;
     uint32_t count = order->lanes.count;
 
     for (uint32_t i = 0; i < order->stale.count; i++)
-        count -= order->stale.slots[i].lane->waiting_count == 0;
+        count -= order_stale_at(order->group, i)->lane->waiting_count == 0;
     writer_varint(out, count);
-    for (uint32_t i = 0; i < order->lanes.count; i++) {
-        const struct order_lane *lane = order->lanes.slots[i].lane;
-
+    for (uint32_t at = 0; (lane = order_next(order, &at)) != NULL;) {
         if (lane->stale == NULL || lane->waiting_count > 0)
             lane_encode(out, lane);
     }
 }
 
-static enum status waiting_decode(struct reader *in, struct order_lane *lane)
+enum status order_restore(struct consumption *group, const struct order_stored *stored)
 {
-    uint64_t count, from, span, next = lane->order->group->next;
+    struct order *order = order_make(group);
+    struct order_lane *lane = order_find(order, stored->key);
+    uint32_t out_count = lane == NULL ? 0 : lane->out_count;
+
+    if (stored->given_count > u64_min(out_count, RECEIVE_MESSAGES_MAX) ||
+        (stored->given_count == 0) != (stored->attempt_id == 0) ||
+        (lane == NULL && (stored->waiting_count == 0 || !has_lane_space(order))))
+        return STATUS_INVALID;
+    if (stored->waiting_count > 0 &&
+        (stored->from >= group->next || stored->span >= group->next - stored->from ||
+            stored->waiting_count > stored->span + 1 ||
+            (out_count > 0 && lane->out[out_count - 1]->offset >= stored->from)))
+        return STATUS_INVALID;
+    if (lane == NULL)
+        lane = lane_create(order, stored->key);
+    if (stored->waiting_count > 0) {
+        lane->last = stored->from + stored->span;
+        lane_set_waiting(lane, stored->from, stored->waiting_count);
+    }
+    lane_set_attempt(lane, stored->attempt_id, stored->given_count);
+    lane_settle(lane);
+    return STATUS_OK;
+}
+
+static enum status out_decode(
+    struct reader *in, struct consumption *group, struct order_stored *stored)
+{
+    uint64_t count, offset = 0;
 
     TRY(reader_varint(in, &count));
     if (count == 0)
         return STATUS_OK;
-    TRY(reader_varint(in, &from));
-    TRY(reader_varint(in, &span));
-    if (from >= next || span >= next - from || count > span + 1)
-        return STATUS_INVALID;
-    lane->last = from + span;
-    lane_set_waiting(lane, from, count);
-    return STATUS_OK;
-}
-
-static enum status out_decode(struct reader *in, struct order_lane *lane, uint64_t count)
-{
-    uint64_t attempt_id, offset = 0, latest_ms = 0;
-    uint8_t given_count;
-
-    TRY(reader_u64_le(in, &attempt_id));
-    TRY(reader_u8(in, &given_count));
-    if (count > order_laneless_count(lane->order->group) ||
-        given_count > u64_min(count, RECEIVE_MESSAGES_MAX) ||
-        (given_count == 0) != (attempt_id == 0))
-        return STATUS_INVALID;
-    lane->out = (struct unacked **)mem_alloc(lane->order->mem, count * sizeof(lane->out[0]));
-    while (lane->out_count < count) {
+    TRY(reader_u64_le(in, &stored->attempt_id));
+    TRY(reader_u8(in, &stored->given_count));
+    for (uint64_t i = 0; i < count; i++) {
         uint64_t step;
 
         TRY(reader_varint(in, &step));
         if (step > UINT64_MAX - offset)
             return STATUS_INVALID;
         offset += step;
-        struct unacked *entry = consumption_find(lane->order->group, offset);
-        if (entry == NULL || entry->lane != NULL ||
-            (lane->waiting_count > 0 && offset >= lane->from))
+        struct unacked *entry = consumption_find(group, offset);
+        if (entry == NULL || order_attach(group, stored->key, entry) != STATUS_OK)
             return STATUS_INVALID;
-        entry->lane = lane;
-        lane->out[lane->out_count++] = entry;
-        lane->order->out_count++;
-        latest_ms = u64_max(latest_ms, entry->by_time.key);
     }
-    lane_set_time(lane, latest_ms);
-    lane_set_attempt(lane, attempt_id, given_count);
     return STATUS_OK;
 }
 
@@ -730,22 +722,19 @@ enum status order_decode(struct reader *in, struct consumption *group)
     uint64_t count;
 
     TRY(reader_varint(in, &count));
-    if (count > ORDER_LANES_MAX)
-        return STATUS_INVALID;
     for (uint64_t i = 0; i < count; i++) {
-        uint64_t key, lane_out_count;
+        struct order_stored stored = { 0 };
 
-        TRY(reader_u64_le(in, &key));
-        if (i > 0 && key <= order->lanes.slots[i - 1].key)
+        TRY(reader_u64_le(in, &stored.key));
+        if (!sorted_table_is_below(&order->lanes, stored.key))
             return STATUS_INVALID;
-        struct order_lane *lane = lane_create(order, key);
-        TRY(waiting_decode(in, lane));
-        TRY(reader_varint(in, &lane_out_count));
-        if (lane_out_count == 0 && lane->waiting_count == 0)
-            return STATUS_INVALID;
-        if (lane_out_count > 0)
-            TRY(out_decode(in, lane, lane_out_count));
-        lane_settle(lane);
+        TRY(reader_varint(in, &stored.waiting_count));
+        if (stored.waiting_count > 0) {
+            TRY(reader_varint(in, &stored.from));
+            TRY(reader_varint(in, &stored.span));
+        }
+        TRY(out_decode(in, group, &stored));
+        TRY(order_restore(group, &stored));
     }
     return STATUS_OK;
 }

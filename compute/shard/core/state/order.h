@@ -27,8 +27,7 @@
 #include "compute/shard/core/state/consumption.h"
 #include "net/proto/record.h"
 
-#define ORDER_LANES_MAX   CONSUMPTION_UNACKED_MAX /* hard; the owner's own limit lies below */
-#define ORDER_LANE_BYTES  48u                     /* encoded, at most, without its offsets */
+#define ORDER_LANE_BYTES  48u /* encoded, at most, without its offsets */
 #define ORDER_ENTRY_BYTES 10u
 /* Hints: a lane may always have those of one batch, and more while all together have few. */
 #define ORDER_LANE_HINTS_MAX 1024u
@@ -69,27 +68,25 @@ struct order_lane {
     uint64_t seek_offset, seek_position; /* how far the search for one that is out has come */
 };
 
-struct order_slot {
+/* What a checkpoint says of a lane besides its deliveries. */
+struct order_stored {
     uint64_t key;
-    struct order_lane *lane;
-};
-
-/* Sorted by key. */
-struct order_table {
-    struct order_slot *slots;
-    uint32_t count, capacity;
+    uint64_t waiting_count, from, span; /* `span` is last - from */
+    uint64_t attempt_id;
+    uint8_t given_count;
 };
 
 struct order {
-    struct consumption *group;   /* borrowed: it holds this */
-    uint64_t waiting_count;      /* of all lanes */
-    struct order_table lanes;    /* owned */
-    struct order_table attempts; /* lanes by attempt_id, which several may share */
-    struct order_lane *free;     /* they take turns: the first has waited longest */
+    struct consumption *group;    /* borrowed: it holds this */
+    uint64_t waiting_count;       /* of all lanes */
+    struct sorted_table lanes;    /* by key; the items are owned */
+    struct sorted_table attempts; /* lanes by attempt_id, which several may share */
+    struct order_lane *free;      /* they take turns: the first has waited longest */
     uint32_t free_count;
-    uint32_t out_count; /* of all lanes */
+    uint32_t out_count;      /* of all lanes */
+    uint32_t out_lane_count; /* lanes that have something out */
     struct heap busy;
-    struct order_table stale;  /* lanes by the offset of their stale delivery */
+    struct sorted_table stale; /* lanes by the offset of their stale delivery */
     struct heap stale_by_time; /* the stale deliveries whose end was not announced to polls */
 
     /* private */
@@ -97,6 +94,7 @@ struct order {
     struct heap by_from;
 
     /* Not of the log. */
+    uint64_t laneless_from; /* all deliveries below it have a lane */
     uint64_t hint_count;
     uint64_t read_bytes, read_block; /* about how much log `next` has passed, and where last */
     /* The queue is read again for hints: it was, without a hole, from `sweep_from` to `sweep_at`.
@@ -113,10 +111,15 @@ static inline uint64_t order_key(const struct record_message *message)
     return name.size_bytes == 0 ? 0 : checksum_xxh3(name);
 }
 
+/* Returns the group's order, which it creates if there is none. */
+struct order *order_make(struct consumption *group);
 void order_destroy(struct order *order); /* before its group's deliveries go */
 struct order_lane *order_find(const struct order *order, uint64_t key);
-/* The index of the first slot whose key is not below. */
-uint32_t order_table_index(const struct order_table *table, uint64_t key);
+/* Goes through the lanes by key, as sorted_table_next() does. */
+static inline struct order_lane *order_next(const struct order *order, uint32_t *at)
+{
+    return (struct order_lane *)sorted_table_next_item(&order->lanes, at);
+}
 /* Up to `max` busy lanes of which all is visible by now_ms, earliest first; returns how many. */
 uint32_t order_due(struct order *order, uint64_t now_ms, struct order_lane **out, uint32_t max);
 /* The lowest offset that waits; UINT64_MAX: none. */
@@ -148,7 +151,7 @@ static inline uint32_t order_stale_count(const struct consumption *group)
 }
 static inline struct unacked *order_stale_at(const struct consumption *group, uint32_t index)
 {
-    return group->order->stale.slots[index].lane->stale;
+    return ((struct order_lane *)sorted_table_at(&group->order->stale, index))->stale;
 }
 /* Returns how many stale deliveries have run out of time since the last call. */
 uint32_t order_announce(struct order *order, uint64_t now_ms);
@@ -177,5 +180,9 @@ void order_set_back(struct order *order, uint64_t back_ms);
 
 size_t order_bytes(const struct order *order); /* upper bound of the encoded size */
 void order_encode(struct writer *out, const struct order *order);
+/* Puts a delivery into the lane of `key`. CORRUPT: it has a lane, or does not fit into that one. */
+MUST_USE enum status order_attach(struct consumption *group, uint64_t key, struct unacked *entry);
+/* Gives a lane that has its deliveries the rest of its state. INVALID. */
+MUST_USE enum status order_restore(struct consumption *group, const struct order_stored *stored);
 /* `group` has its deliveries, and no lanes yet. */
 MUST_USE enum status order_decode(struct reader *in, struct consumption *group);

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/prefetch.h"
+#include "compute/shard/core/retry/slice.h"
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/classic/reader_set.h"
@@ -313,6 +314,24 @@ static uint64_t slices_hash(
     return hash;
 }
 
+static uint64_t large_hash(
+    const struct shard_state *state, const struct consumption *group, uint64_t hash)
+{
+    size_t size_bytes = slice_bytes(group, SLICE_ITEMS_MAX);
+    void *buffer = mem_realloc(state->mem, NULL, size_bytes);
+
+    for (struct consumption_slice cursor = { CONSUMPTION_DELIVERIES, 0 };
+         cursor.kind != CONSUMPTION_NO_SLICE;) {
+        struct writer out = writer_make(buffer, size_bytes);
+
+        slice_encode(&out, group, SLICE_ITEMS_MAX, &cursor);
+        ASSERT(!out.failed);
+        hash = checksum_xxh3_seeded(writer_slice(&out), hash);
+    }
+    mem_free(state->mem, buffer);
+    return hash;
+}
+
 uint64_t shard_state_hash(const struct shard_state *state)
 {
     uint64_t head[] = { state->time_ms, state->raw_bytes, state->trim, state->message_count,
@@ -347,6 +366,8 @@ uint64_t shard_state_hash(const struct shard_state *state)
             checkpoint_object_encode(&out, queue, consumption);
             ASSERT(!out.failed);
             hash = checksum_xxh3_seeded(writer_slice(&out), hash);
+            if (consumption != NULL && consumption->is_large)
+                hash = large_hash(state, consumption, hash);
         }
         if (queue->halves != NULL && half_set_is_sliced(queue->halves))
             hash = slices_hash(state, queue, hash);
@@ -358,9 +379,6 @@ uint64_t shard_state_hash(const struct shard_state *state)
 /* By what is in use, not by the capacity of arrays: that does not fall when deliveries end. */
 uint64_t shard_state_memory(struct shard_state *state)
 {
-    const size_t delivery_bytes =
-        sizeof(struct unacked) + sizeof(struct unacked_slot) + sizeof(struct heap_node *);
-
     if (state->memory_raw_bytes == state->raw_bytes)
         return state->memory_bytes; /* only a record changes it */
     state->memory_raw_bytes = state->raw_bytes;
@@ -384,13 +402,8 @@ uint64_t shard_state_memory(struct shard_state *state)
             state->memory_bytes += queue->handled->word_count * sizeof(struct offset_word);
         if (queue->timers != NULL)
             state->memory_bytes += timer_page_memory(queue->timers);
-        for (uint32_t k = 0; k < queue->group_count; k++) {
-            const struct consumption *group = queue->groups[k];
-
-            state->memory_bytes += sizeof(*group) + group->unacked_count * delivery_bytes +
-                                   group->waiting.word_count * sizeof(struct offset_word) +
-                                   (group->order == NULL ? 0 : order_memory(group->order));
-        }
+        for (uint32_t k = 0; k < queue->group_count; k++)
+            state->memory_bytes += consumption_memory(queue->groups[k]);
     }
     return state->memory_bytes;
 }

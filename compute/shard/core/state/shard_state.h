@@ -141,6 +141,7 @@ struct shard_state {
     bool is_loading;     /* some objects are not known yet */
     uint64_t loading_id; /* 0: its BEGIN has not come yet */
     struct state_key loaded;
+    struct state_key sliced; /* of the last object, to which the next slices belong */
 
     /* private */
     struct mem *mem;

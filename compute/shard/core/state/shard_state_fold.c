@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/ops/core_footprint.h"
+#include "compute/shard/core/retry/slice.h"
 #include "compute/shard/core/runs/summary.h"
 #include "compute/shard/core/state/index_page.h"
 #include "compute/shard/core/state/lane_set.h"
@@ -53,6 +54,9 @@ static void mend_group(struct consumption *group, const struct record_consume *d
     }
     if (first < group->next) /* it was set back */
         consumption_reset(group, u64_min(first, consumption_committed(group)));
+    if (group->is_large &&
+        delivery->next - u64_min(delivery->next, group->next) > CONSUMPTION_UNACKED_MAX)
+        return; /* so many are in doubt: they are delivered anew */
     while (group->next < delivery->next) {
         const struct record_entry *entry = entry_of(delivery, group->next);
         uint32_t attempt = entry == NULL ? 1 : entry->attempt;
@@ -173,8 +177,25 @@ static enum status fold_group(struct shard_state *state, struct group_id group,
     else if (is_loaded(state, shard_state_key(topic, queue, group)))
         *out =
             shard_state_consumption_make(state, shard_state_queue_make(state, topic, queue), group);
-    if (*out != NULL)
-        (*out)->is_copied = false;
+    if (*out == NULL)
+        return STATUS_OK;
+    (*out)->is_copied = false;
+    if (state->has_gap && consumption_is_partial(*out))
+        slice_give_up(*out);
+    return STATUS_OK;
+}
+
+static enum status fold_large(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_batch *place = &record->batch;
+    struct consumption *group;
+
+    if (place->queue >= LITE_QUEUE_FIRST)
+        return STATUS_CORRUPT;
+    TRY(fold_group(state, place->group, place->topic, place->queue, false, &group));
+    if (group != NULL)
+        consumption_make_large(group);
     return STATUS_OK;
 }
 
@@ -251,6 +272,31 @@ static enum status fold_lane_delivery(
     return STATUS_OK;
 }
 
+/* Some of the group's slices are missing, so it cannot tell yet whether it is ordered. */
+static enum status fold_partial_delivery(
+    struct shard_state *state, struct consumption *group, const struct record_consume *delivery)
+{
+    if (delivery->next > group->queue->next_offset)
+        return STATUS_CORRUPT;
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        const struct record_entry *entry = &delivery->entries[i];
+
+        if (!consumption_knows_offset(group, entry->offset))
+            continue;
+        if (entry->offset >= group->next && entry->offset < delivery->next)
+            TRY(consumption_add(group, entry->offset, entry->attempt, delivery->visible_at_ms));
+        struct unacked *unacked = consumption_find(group, entry->offset);
+        if (unacked == NULL)
+            return STATUS_CORRUPT;
+        consumption_move(group, unacked, entry->attempt, delivery->visible_at_ms);
+        consumption_set_client(
+            group, unacked, delivery->client, delivery->renew_until_ms, delivery->receive);
+    }
+    group->next = u64_max(group->next, delivery->next);
+    shard_state_schedule(state, group);
+    return STATUS_OK;
+}
+
 static enum status fold_delivery(
     struct shard_state *state, const struct record *record, uint64_t position)
 {
@@ -264,6 +310,8 @@ static enum status fold_delivery(
     if (group == NULL)
         return STATUS_OK;
     group->marks &= (uint8_t)~RECORD_MARK_RESET;
+    if (consumption_is_partial(group))
+        return fold_partial_delivery(state, group, delivery);
     if (group->order != NULL)
         return fold_lane_delivery(state, group, delivery);
     if (state->has_gap)

@@ -75,3 +75,23 @@ Test(core_sent_back, a_refused_copy_is_not_remembered)
     cr_expect(send_back(&test, RETRIES, 0, 1));
     classic_end(&test);
 }
+
+Test(core_sent_back, waiting_retries_block_no_new_message)
+{
+    const uint32_t count = 3 * CONSUMPTION_UNACKED_MAX;
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    uint32_t stored_count = 0;
+
+    core->restriction = SHARD_FEW_UNACKED;
+    for (uint64_t offset = 0; offset < count; offset++) {
+        stored_count += send_back(&test, RETRIES, offset, 1);
+        if (offset % 1000 == 0)
+            harness_flush(&test.harness);
+    }
+    cr_expect_eq(stored_count, count);
+    cr_expect_lt(shard_state_memory(&core->state), count, "less than a byte for each");
+    classic_fill(&test, "n");
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 0), "n");
+    classic_end(&test);
+}
