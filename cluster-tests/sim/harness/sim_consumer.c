@@ -8,6 +8,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_delay.h"
 #include "cluster-tests/sim/scenarios/messages/sim_fifo.h"
 #include "cluster-tests/sim/scenarios/messages/sim_filter.h"
+#include "cluster-tests/sim/scenarios/messages/sim_outage.h"
 #include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/messages/sim_sparse.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_sleep.h"
@@ -322,7 +323,8 @@ static bool ack_start(struct sim_process *process, struct sim_held *held)
         process, "AckMessage", &request.base, ANSWER_MS, answer_on_ack, answer_on_end);
 }
 
-static bool hide_start(struct sim_process *process, struct sim_held *held)
+/* With `ms` 0, it draws a short time. */
+static bool hide_start(struct sim_process *process, struct sim_held *held, uint64_t ms)
 {
     V2(ChangeInvisibleDurationRequest) request = V2_INIT(CHANGE_INVISIBLE_DURATION_REQUEST);
     V2(Resource) topic = V2_INIT(RESOURCE), group = V2_INIT(RESOURCE);
@@ -331,7 +333,7 @@ static bool hide_start(struct sim_process *process, struct sim_held *held)
 
     topic.name = (char *)(uintptr_t)sim_operator_topic(process->topic, topic_name);
     group.name = (char *)(uintptr_t)sim_operator_group(process->group, group_name);
-    process->pending.hidden_ms = 1000 + prng_below(&process->prng, 5000);
+    process->pending.hidden_ms = ms != 0 ? ms : 1000 + prng_below(&process->prng, 5000);
     invisible.seconds = (int64_t)(process->pending.hidden_ms / 1000);
     invisible.nanos = (int32_t)(process->pending.hidden_ms % 1000) * 1000000;
     request.group = &group;
@@ -354,6 +356,7 @@ static void consumer_answer(struct sim_process *process)
             return;
         struct sim_held *held = &process->held[process->next_held++];
         uint64_t lot = prng_below(&process->prng, 100);
+        uint64_t delay_ms = sim_outage_delay_ms(process, held->event.value);
 
         if (lot < 10 && !is_draining(process) && !process->is_push)
             continue; /* left to come again */
@@ -376,8 +379,9 @@ static void consumer_answer(struct sim_process *process)
         process->pending.invoked_us = sim_client_now_us(process->clients);
         process->code = 0;
         process->is_busy = true;
-        if (sim_fifo_gives_up(process)          ? sim_fifo_give_up(process, held, answer_on_end)
-            : lot < 18 && !is_draining(process) ? hide_start(process, held)
+        if (delay_ms != 0                       ? hide_start(process, held, delay_ms)
+            : sim_fifo_gives_up(process)        ? sim_fifo_give_up(process, held, answer_on_end)
+            : lot < 18 && !is_draining(process) ? hide_start(process, held, 0)
                                                 : ack_start(process, held))
             return;
         process->is_busy = false;

@@ -10,6 +10,7 @@
 #include "cluster-tests/sim/scenarios/cold/sim_cold.h"
 #include "cluster-tests/sim/scenarios/growth/sim_grow.h"
 #include "cluster-tests/sim/scenarios/messages/sim_balance.h"
+#include "cluster-tests/sim/scenarios/messages/sim_outage.h"
 #include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/messages/sim_sparse.h"
 #include "cluster-tests/sim/scenarios/regions/sim_regions.h"
@@ -189,6 +190,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
                 sim_balance_draw(options);
             if (table[i].at == offsetof(struct sim_options, poison) && number != 0)
                 sim_poison_draw(options);
+            if (table[i].at == offsetof(struct sim_options, outage) && number != 0)
+                sim_outage_draw(options);
             if (table[i].at == offsetof(struct sim_options, sparse) && number != 0)
                 sim_sparse_draw(options);
             if (table[i].at == offsetof(struct sim_options, mirror) && number == 2)

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/messages/sim_balance.h"
+#include "cluster-tests/sim/scenarios/messages/sim_outage.h"
 #include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/messages/sim_admin.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_access.h"
@@ -568,6 +569,7 @@ static void endure_faults(struct run *run)
 {
     check_text(run, sim_settings_begin(&run->settings, &run->op, run->clients, NULL));
     sim_priority_begin(&run->priority, &run->op, run->clients, &run->nemesis);
+    sim_outage_begin(run->clients);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     sim_priority_end(&run->priority);
     memcpy(run->result->years.amid, run->world.deeds, sizeof(run->world.deeds));
@@ -654,6 +656,7 @@ static void story(struct run *run)
         must_serve_without_meta(run);
     check_text(run, sim_quota_end(&run->quota, &run->op));
     check_text(run, sim_transaction_end(run->clients));
+    check_text(run, sim_outage_end(run->clients));
     drain(run, false);
     sim_offsets_end(offsets);
     power_cut_of_all(run);

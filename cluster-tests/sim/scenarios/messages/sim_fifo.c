@@ -34,7 +34,11 @@ static bool is_ordered(const struct sim_process *process)
 /* Low numbers are drawn more often: their lanes grow long. */
 void sim_fifo_draw(struct sim_process *process)
 {
-    if (process->clients->world->options.fifo != 0)
+    const struct sim_options *options = &process->clients->world->options;
+
+    if (options->fifo != 0 && options->outage != 0)
+        process->key = process->clients->next_value;
+    else if (options->fifo != 0)
         process->key = 1 + prng_below(&process->prng, 1 + prng_below(&process->prng, KEYS_MAX));
 }
 
