@@ -191,8 +191,8 @@ static void merge_if_small(struct sorted_table *table, struct mem *mem, uint32_t
     chunk_drop(table, mem, i + 1);
 }
 
-void sorted_table_remove(
-    struct sorted_table *table, struct mem *mem, uint64_t key, const void *item)
+/* Returns the cursor behind the item's slot. */
+static uint32_t behind_item(const struct sorted_table *table, uint64_t key, const void *item)
 {
     uint32_t at = sorted_table_seek(table, key);
     const struct sorted_slot *slot;
@@ -201,6 +201,19 @@ void sorted_table_remove(
         slot = sorted_table_next(table, &at);
         ASSERT(slot != NULL);
     } while (slot->item != item);
+    return at;
+}
+
+void sorted_table_remove(
+    struct sorted_table *table, struct mem *mem, uint64_t key, const void *item)
+{
+    uint32_t at = 0;
+    const struct sorted_slot *slot = sorted_table_next(table, &at);
+
+    /* Messages are mostly acknowledged in order, so the first slot is tried without a search. */
+    ASSERT(slot != NULL);
+    if (slot->item != item || slot->key != key)
+        at = behind_item(table, key, item);
     uint32_t i = (at - 1) / CHUNK_SLOTS, k = (at - 1) % CHUNK_SLOTS;
     struct sorted_chunk *chunk = &table->chunks[i];
     struct sorted_slot *slots = chunk->slots + chunk->first;

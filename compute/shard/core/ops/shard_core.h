@@ -261,7 +261,7 @@ static inline uint32_t shard_core_format(const struct shard_core *core)
 {
     return core->format == NULL ? FORMAT_FIRST : *core->format;
 }
-/* Of one group in one queue: with so many it gets no fresh message. core_gate.h says which count. */
+/* Of one group in one queue: with so many it gets no fresh message. See core_gate.h. */
 static inline uint32_t shard_core_unacked_max(const struct shard_core *core)
 {
     if (core->restriction == SHARD_UNRESTRICTED)

@@ -150,8 +150,9 @@ static enum status delivery_decode(
         return STATUS_INVALID;
     before->offset += step;
     before->visible_at_ms += (step_ms >> 1) ^ (0 - (step_ms & 1));
-    TRY(consumption_add(group, before->offset, (uint32_t)attempt, before->visible_at_ms));
-    return holder_decode(in, group, consumption_find(group, before->offset), flags);
+    struct unacked *entry =
+        consumption_add(group, before->offset, (uint32_t)attempt, before->visible_at_ms);
+    return entry == NULL ? STATUS_INVALID : holder_decode(in, group, entry, flags);
 }
 
 static enum status lane_decode(

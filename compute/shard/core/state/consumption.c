@@ -185,14 +185,13 @@ static struct unacked *entry_create(
     return entry;
 }
 
-enum status consumption_add(
+struct unacked *consumption_add(
     struct consumption *consumption, uint64_t offset, uint32_t attempt, uint64_t visible_at_ms)
 {
     if (consumption->unacked_count >= consumption_max(consumption) ||
         !sorted_table_is_below(&consumption->deliveries, offset))
-        return STATUS_CORRUPT; /* no owner writes that */
-    (void)entry_create(consumption, offset, attempt, visible_at_ms);
-    return STATUS_OK;
+        return NULL; /* no owner writes that */
+    return entry_create(consumption, offset, attempt, visible_at_ms);
 }
 
 struct unacked *consumption_insert(struct consumption *consumption, uint64_t offset)
@@ -586,9 +585,12 @@ enum status consumption_decode(
         offset += delta;
         if (offset >= consumption->next)
             return STATUS_INVALID;
-        TRY(consumption_add(consumption, offset, (uint32_t)attempt, visible_at_ms));
+        struct unacked *entry =
+            consumption_add(consumption, offset, (uint32_t)attempt, visible_at_ms);
+        if (entry == NULL)
+            return STATUS_CORRUPT;
         if (form >= CONSUMPTION_CLIENTS)
-            TRY(client_decode(in, consumption, consumption_find(consumption, offset), form));
+            TRY(client_decode(in, consumption, entry, form));
     }
     return STATUS_OK;
 }

@@ -165,8 +165,8 @@ uint32_t consumption_due(
 uint32_t consumption_announce(struct consumption *consumption, uint64_t now_ms);
 /* When the first that is not announced becomes visible; UINT64_MAX: none. */
 uint64_t consumption_wake_at_ms(const struct consumption *consumption);
-/* An offset behind all that are there. */
-MUST_USE enum status consumption_add(
+/* Returns the new delivery. NULL: there are too many, or the offset is not behind all others. */
+MUST_USE struct unacked *consumption_add(
     struct consumption *consumption, uint64_t offset, uint32_t attempt, uint64_t visible_at_ms);
 /* An offset that is not there, below others or not: visible, with attempt 1. It needs space. */
 struct unacked *consumption_insert(struct consumption *consumption, uint64_t offset);

@@ -25,11 +25,19 @@ struct order *order_make(struct consumption *group)
     return group->order;
 }
 
+static void lane_free_out(struct order_lane *lane)
+{
+    if (lane->out != NULL)
+        mem_free(lane->order->mem, lane->out - lane->out_skipped);
+    lane->out = NULL;
+    lane->tail_ms = lane->out_skipped = 0;
+}
+
 static void lane_free(struct order_lane *lane)
 {
     struct mem *mem = lane->order->mem;
 
-    mem_free(mem, lane->out);
+    lane_free_out(lane);
     mem_free(mem, lane->stale);
     mem_free(mem, lane->hints);
     mem_free(mem, lane);
@@ -168,13 +176,15 @@ static void lane_set_time(struct order_lane *lane, uint64_t visible_at_ms)
 /* The delivery that was the last to become visible is no longer so. */
 static void lane_find_time(struct order_lane *lane)
 {
-    uint64_t latest_ms = 0;
+    bool skips_tail = lane->out_count > ORDER_HEAD_COUNT && lane->tail_ms < lane->by_time.key;
+    uint64_t latest_ms = skips_tail ? lane->tail_ms : 0;
 
-    for (uint32_t i = lane->out_count; i-- > 0;) {
+    for (uint32_t i = skips_tail ? ORDER_HEAD_COUNT : lane->out_count; i-- > 0;) {
         if (lane->out[i]->by_time.key == lane->by_time.key)
             return;
         latest_ms = u64_max(latest_ms, lane->out[i]->by_time.key);
     }
+    lane->tail_ms = u64_min(lane->tail_ms, latest_ms);
     lane_set_time(lane, latest_ms);
 }
 
@@ -260,6 +270,8 @@ void order_on_move(const struct unacked *entry, uint64_t before_ms)
 {
     struct order_lane *lane = entry->lane;
 
+    if (lane->out_count > ORDER_HEAD_COUNT && entry->offset >= lane->out[ORDER_HEAD_COUNT]->offset)
+        lane->tail_ms = u64_max(lane->tail_ms, entry->by_time.key);
     if (entry->by_time.key > lane->by_time.key)
         lane_set_time(lane, entry->by_time.key);
     else if (before_ms == lane->by_time.key)
@@ -270,8 +282,7 @@ void order_on_move(const struct unacked *entry, uint64_t before_ms)
 static void lane_end_batch(struct order_lane *lane)
 {
     heap_remove(&lane->order->busy, &lane->by_time);
-    mem_free(lane->order->mem, lane->out);
-    lane->out = NULL;
+    lane_free_out(lane);
     lane_settle(lane);
 }
 
@@ -287,7 +298,9 @@ void order_on_drop(const struct unacked *entry)
     lane->order->out_count--;
     lane->out_count--;
     lane->order->out_lane_count -= lane->out_count == 0;
-    memmove(lane->out + i, lane->out + i + 1, (lane->out_count - i) * sizeof(lane->out[0]));
+    memmove(lane->out + 1, lane->out, i * sizeof(lane->out[0]));
+    lane->out++;
+    lane->out_skipped++;
     lane_set_attempt(lane, 0, 0);
     if (lane->out_count > 0) {
         if (entry->by_time.key == lane->by_time.key)
@@ -354,6 +367,7 @@ void order_set_back(struct order *order, uint64_t back_ms)
         struct unacked *stale = lane->stale;
 
         node->key -= u64_min(node->key, back_ms); /* in place, as the deliveries' */
+        lane->tail_ms -= u64_min(lane->tail_ms, back_ms);
         if (stale == NULL)
             continue;
         stale->by_time.key = node->key;
@@ -543,10 +557,22 @@ static enum status fold_again(struct order *order, const struct record_batch *ag
     return STATUS_OK;
 }
 
-/* A whole queue may be one lane. Its array grows in steps, so that it is not copied each time. */
 static uint32_t out_capacity(uint32_t count)
 {
-    return count <= RECORD_ENTRIES_MAX ? count : UINT32_C(1) << (32 - __builtin_clz(count - 1));
+    return count <= ORDER_HEAD_COUNT ? count : UINT32_C(1) << (32 - __builtin_clz(count - 1));
+}
+
+/* Makes space for one more delivery. A long array grows in steps, so it is not copied each time. */
+static void lane_reserve(struct order_lane *lane)
+{
+    uint32_t skipped = lane->out_skipped, count = skipped + lane->out_count;
+
+    if (out_capacity(count) > count)
+        return;
+    struct unacked **base = skipped == 0 ? lane->out : lane->out - skipped;
+    base = (struct unacked **)mem_realloc(
+        lane->order->mem, base, out_capacity(count + 1) * sizeof(base[0]));
+    lane->out = base + skipped;
 }
 
 enum status order_attach(struct consumption *group, uint64_t key, struct unacked *entry)
@@ -563,9 +589,8 @@ enum status order_attach(struct consumption *group, uint64_t key, struct unacked
     consumption_put_back(order->group, entry);
     lane_set_time(lane, u64_max(entry->by_time.key, lane->out_count > 0 ? lane->by_time.key : 0));
     lane_set_attempt(lane, 0, 0);
-    if (out_capacity(lane->out_count) == lane->out_count)
-        lane->out = (struct unacked **)mem_realloc(
-            order->mem, lane->out, out_capacity(lane->out_count + 1) * sizeof(lane->out[0]));
+    lane_reserve(lane);
+    lane->tail_ms = lane->by_time.key;
     order->out_lane_count += lane->out_count == 0;
     uint32_t i = lane->out_count++;
     for (; i > 0 && lane->out[i - 1]->offset > offset; i--)

@@ -29,6 +29,7 @@
 
 #define ORDER_LANE_BYTES  48u /* encoded, at most, without its offsets */
 #define ORDER_ENTRY_BYTES 10u
+#define ORDER_HEAD_COUNT  RECORD_ENTRIES_MAX
 /* Hints: a lane may always have those of one batch, and more while all together have few. */
 #define ORDER_LANE_HINTS_MAX 1024u
 #define ORDER_HINTS_MAX      65536u
@@ -52,6 +53,10 @@ struct order_lane {
 
     /* private */
     struct order *order;
+    /* A group that becomes ordered can have a million retries in one lane. These two fields let
+     * the lane's first deliveries change without a pass over the others. */
+    uint32_t out_skipped;           /* the allocation of `out` begins so many places before it */
+    uint64_t tail_ms;               /* all but the first ORDER_HEAD_COUNT are visible by then */
     struct heap_node by_from;       /* while something waits */
     struct order_lane *prev, *next; /* FREE */
 

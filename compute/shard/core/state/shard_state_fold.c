@@ -56,12 +56,12 @@ static void mend_group(struct consumption *group, const struct record_consume *d
         consumption_reset(group, u64_min(first, consumption_committed(group)));
     if (group->is_large &&
         delivery->next - u64_min(delivery->next, group->next) > CONSUMPTION_UNACKED_MAX)
-        return; /* so many are in doubt: they are delivered anew */
+        return; /* so many are uncertain: they are delivered anew */
     while (group->next < delivery->next) {
         const struct record_entry *entry = entry_of(delivery, group->next);
         uint32_t attempt = entry == NULL ? 1 : entry->attempt;
 
-        if (consumption_add(group, group->next, attempt, delivery->visible_at_ms) != STATUS_OK)
+        if (consumption_add(group, group->next, attempt, delivery->visible_at_ms) == NULL)
             return; /* so many are open: from here on they are delivered anew */
         group->next++;
     }
@@ -272,31 +272,6 @@ static enum status fold_lane_delivery(
     return STATUS_OK;
 }
 
-/* Some of the group's slices are missing, so it cannot tell yet whether it is ordered. */
-static enum status fold_partial_delivery(
-    struct shard_state *state, struct consumption *group, const struct record_consume *delivery)
-{
-    if (delivery->next > group->queue->next_offset)
-        return STATUS_CORRUPT;
-    for (uint32_t i = 0; i < delivery->count; i++) {
-        const struct record_entry *entry = &delivery->entries[i];
-
-        if (!consumption_knows_offset(group, entry->offset))
-            continue;
-        if (entry->offset >= group->next && entry->offset < delivery->next)
-            TRY(consumption_add(group, entry->offset, entry->attempt, delivery->visible_at_ms));
-        struct unacked *unacked = consumption_find(group, entry->offset);
-        if (unacked == NULL)
-            return STATUS_CORRUPT;
-        consumption_move(group, unacked, entry->attempt, delivery->visible_at_ms);
-        consumption_set_client(
-            group, unacked, delivery->client, delivery->renew_until_ms, delivery->receive);
-    }
-    group->next = u64_max(group->next, delivery->next);
-    shard_state_schedule(state, group);
-    return STATUS_OK;
-}
-
 static enum status fold_delivery(
     struct shard_state *state, const struct record *record, uint64_t position)
 {
@@ -310,9 +285,7 @@ static enum status fold_delivery(
     if (group == NULL)
         return STATUS_OK;
     group->marks &= (uint8_t)~RECORD_MARK_RESET;
-    if (consumption_is_partial(group))
-        return fold_partial_delivery(state, group, delivery);
-    if (group->order != NULL)
+    if (group->order != NULL && !consumption_is_partial(group))
         return fold_lane_delivery(state, group, delivery);
     if (state->has_gap)
         mend_group(group, delivery);
@@ -324,17 +297,19 @@ static enum status fold_delivery(
         return STATUS_CORRUPT;
     for (uint32_t i = 0; i < delivery->count; i++) {
         const struct record_entry *entry = &delivery->entries[i];
-        struct unacked *unacked = consumption_find(group, entry->offset);
+        bool is_fresh = entry->offset >= group->next;
 
         if (entry->offset >= delivery->next)
             return STATUS_CORRUPT;
-        if (unacked != NULL)
-            consumption_move(group, unacked, entry->attempt, delivery->visible_at_ms);
-        else if (entry->offset >= group->next)
-            TRY(consumption_add(group, entry->offset, entry->attempt, delivery->visible_at_ms));
-        else
+        if (!consumption_knows_offset(group, entry->offset))
+            continue;
+        struct unacked *unacked = is_fresh ? consumption_add(group, entry->offset, entry->attempt,
+                                                 delivery->visible_at_ms)
+                                           : consumption_find(group, entry->offset);
+        if (unacked == NULL)
             return STATUS_CORRUPT; /* what is done is not delivered again */
-        unacked = consumption_find(group, entry->offset);
+        if (!is_fresh)
+            consumption_move(group, unacked, entry->attempt, delivery->visible_at_ms);
         consumption_set_client(
             group, unacked, delivery->client, delivery->renew_until_ms, delivery->receive);
     }

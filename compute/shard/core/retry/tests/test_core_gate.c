@@ -93,6 +93,32 @@ Test(core_gate, a_group_with_many_retries_changes_its_order)
     expect_retries(MANY);
 }
 
+Test(core_gate, a_long_lane_waits_for_all_of_its_retries_and_then_keeps_its_order)
+{
+    const struct record_receipt late = { GROUP, TOPIC, 0, MANY / 2, 1 };
+    uint64_t next = 0;
+
+    for (uint32_t i = 0; i < MANY; i++)
+        (void)send_to(0, 1, 'a');
+    cr_assert_eq(receive_all(HIDDEN_MS), MANY);
+    wish.order = SHARD_ORDERED;
+    expect_new_message('a');
+    give_back(late, HOUR_MS);
+    give_back((struct record_receipt){ GROUP, TOPIC, 0, 0, 1 }, 2 * HOUR_MS);
+    acknowledge((struct record_receipt){ GROUP, TOPIC, 0, next++, 1 });
+    pass(HOUR_MS - 1);
+    cr_assert_eq(receive(), 0);
+    pass(1);
+    while (receive() > 0) {
+        for (uint32_t i = 0; i < got.count; i++) {
+            if (got.at[i].offset != next++)
+                cr_assert_fail("offset %llu", (unsigned long long)got.at[i].offset);
+            acknowledge(got.at[i]);
+        }
+    }
+    cr_expect_eq(next, MANY);
+}
+
 Test(core_gate, retries_of_a_priority_level_do_not_block_it)
 {
     wish.filter.is_by_priority = true;

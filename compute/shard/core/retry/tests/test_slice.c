@@ -97,6 +97,18 @@ Test(slice, records_between_the_parts_reach_the_next_owner)
     }
 }
 
+Test(slice, a_large_record_has_these_bytes)
+{
+    static const uint8_t wanted[] = { 4, 0, 0, 0, RECORD_LARGE, 1, 0, 0, 0, 9, 5, 1 };
+    const struct record large = { .type = RECORD_LARGE,
+        .batch = { .group = GROUP, .topic = TOPIC, .queue = 1 } };
+    uint8_t buffer[RECORD_SMALL_BYTES_MAX];
+    struct writer out = writer_make(buffer, sizeof(buffer));
+
+    record_encode(&out, &large);
+    cr_expect(bytes_equal(writer_slice(&out), bytes_make(wanted, sizeof(wanted))));
+}
+
 /* Leaves 300 retries in lanes, and a checkpoint with a block for each part. */
 static void begin_with_checkpoint(void)
 {

@@ -41,7 +41,7 @@ static void step(struct consumption *group, struct plain *plain, struct prng *pr
         group->next += prng_chance(prng, 200) ? 1 : 0; /* filtered out */
         if (group->next == COUNT)
             return;
-        cr_assert_eq(consumption_add(group, group->next, 1, at), STATUS_OK);
+        cr_assert_not_null(consumption_add(group, group->next, 1, at));
         plain[group->next] = (struct plain){ true, 1, at };
         group->next++;
         return;
@@ -103,8 +103,8 @@ Test(consumption, order_limits_and_encoded_forms)
     cr_expect_eq(consumption_find(&group, 0), NULL);
     consumption_remove(&group, 3);
     for (uint64_t i = 0; i < 20; i++)
-        cr_assert_eq(consumption_add(&group, 2 * i, 1 + (uint32_t)i, 100 - i), STATUS_OK);
-    cr_expect_eq(consumption_add(&group, 38, 1, 1), STATUS_CORRUPT, "not behind the last");
+        cr_assert_not_null(consumption_add(&group, 2 * i, 1 + (uint32_t)i, 100 - i));
+    cr_expect_null(consumption_add(&group, 38, 1, 1), "not behind the last");
     group.next = 39;
     for (uint32_t i = 0; i < 3; i++) {
         enum consumption_form form = (enum consumption_form)i;
@@ -148,7 +148,7 @@ Test(consumption, clients_are_counted_and_a_reset_forgets_all)
     mem_init(&mem, 0);
     consumption_init(&group, &mem, (struct group_id){ 1 });
     for (uint64_t i = 0; i < 6; i++) {
-        cr_assert_eq(consumption_add(&group, i, 1, 100), STATUS_OK);
+        cr_assert_not_null(consumption_add(&group, i, 1, 100));
         if (i % 2 == 0)
             consumption_set_client(&group, consumption_find(&group, i), 5, 900, i);
     }
@@ -170,7 +170,7 @@ Test(consumption, clients_are_counted_and_a_reset_forgets_all)
     cr_expect_eq(group.unacked_count, 0);
     cr_expect_eq(consumption_committed(&group), 2);
     cr_expect_eq(consumption_first_due(&group), NULL);
-    cr_assert_eq(consumption_add(&group, 2, 1, 100), STATUS_OK, "delivered again");
+    cr_assert_not_null(consumption_add(&group, 2, 1, 100), "delivered again");
     consumption_deinit(&group);
     mem_deinit(&mem);
 }
@@ -183,9 +183,9 @@ Test(consumption, what_was_out_before_a_set_back_is_due_before_what_follows)
 
     mem_init(&mem, 0);
     consumption_init(&group, &mem, (struct group_id){ 1 });
-    cr_assert_eq(consumption_add(&group, 0, 1, 100000), STATUS_OK);
+    cr_assert_not_null(consumption_add(&group, 0, 1, 100000));
     consumption_set_back(&group, 90000);
-    cr_assert_eq(consumption_add(&group, 1, 1, 20000), STATUS_OK);
+    cr_assert_not_null(consumption_add(&group, 1, 1, 20000));
     cr_assert_eq(consumption_due(&group, 15000, due, 2), 1);
     cr_expect_eq(due[0]->offset, 0);
     consumption_deinit(&group);
