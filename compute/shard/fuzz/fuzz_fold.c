@@ -85,9 +85,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         status = shard_state_fold(&state, raw, count_records(raw), position++);
     }
     state.has_gap = false;
-    /* An owner restates these two in records of their own, which go_on() does not write. */
+    /* An owner restates these in records of their own, which go_on() does not write. */
     log_index_deinit(&state.index, &mem);
     run_directory_deinit(&state.runs, &mem);
+    account_deinit_all(&state.accounts, &mem);
     if (status == STATUS_OK && !state.is_loading)
         go_on(&state, &mem, position);
     shard_state_deinit(&state);

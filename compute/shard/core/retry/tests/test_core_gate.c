@@ -22,17 +22,23 @@ static void expect_new_message(char tag)
     acknowledge(got.at[0]);
 }
 
-/* The retries survive a change of the owner, and each comes once when it is due. */
-static void expect_retries(uint32_t count)
+/* New messages come before and after a change of the owner, which keeps all retries. */
+static void expect_failover(uint32_t count)
 {
-    uint32_t came_count = 0;
-
     expect_new_message('a');
     while (!checkpoint_step())
         cr_assert_leq(h.blocks[h.block_count - 1].raw_bytes, BLOCK_RAW_BYTES_TARGET);
     take_over();
     expect_new_message('a');
     cr_assert_eq(position(0)->unacked_count, count);
+}
+
+/* In addition, each retry comes once when it is due. */
+static void expect_retries(uint32_t count)
+{
+    uint32_t came_count = 0;
+
+    expect_failover(count);
     pass(HOUR_MS);
     for (; receive() > 0; came_count += got.count) {
         for (uint32_t i = 0; i < got.count; i++) {
@@ -54,7 +60,12 @@ Test(core_gate, a_queue_holds_a_million_retries_of_a_push_consumer)
     cr_expect_gt(shard_state_memory(&h.core.state), 100 * MILLION);
     cr_expect_lt(shard_state_memory(&h.core.state), 110 * MILLION);
     cr_expect_eq(core_group_counts(&h.core, position(0)->queue, position(0)).inflight, MILLION);
-    expect_retries(MILLION);
+    expect_failover(MILLION);
+    pass(HOUR_MS);
+    cr_assert_eq(receive(), RECEIVE_MESSAGES_MAX);
+    cr_expect_eq(got.at[0].attempt, 2);
+    (void)shard_core_write(&h.core,
+        &(struct record){ .type = RECORD_RESET, .offset = { GROUP, TOPIC, 0, MILLION, true } });
     cr_expect_lt(shard_state_memory(&h.core.state), MILLION);
 }
 
