@@ -17,6 +17,7 @@ import growth_data
 import hints_data
 import loss_data
 import mirror_data
+import retries_data
 import settings_data
 import standby_data
 import typed
@@ -215,6 +216,7 @@ def check_all(checks):
     loss_data.check(checks, difference)
     custody_data.check(checks, difference)
     caps_data.check(checks, difference)
+    retries_data.check(checks, difference)
     checks.sends("new")
 
 
