@@ -182,6 +182,13 @@ struct env_ops {
     void (*poll_stop)(struct env *env, void *poll);
 };
 
+/* How long the bytes of a read have waited because the loop is saturated. */
+struct env_read_delay {
+    uint64_t
+        behind_ns; /* for so long the stream's group has had a standing queue; 0: it has none */
+    uint64_t waited_ns; /* the age of the bytes, at most `behind_ns` */
+};
+
 struct env {
     const struct env_ops *ops;
     struct mem *mem;
@@ -191,6 +198,8 @@ struct env {
     struct env_command *command; /* see base/env_command.h; NULL in a program that runs none */
     const char *bug;             /* NULL, or in simulation the planted one: base/bug.h */
     uint64_t turn_ns;            /* private: env_turn_ns() */
+
+    struct env_read_delay read_delay; /* during a read callback; otherwise 0 */
 };
 
 static inline void env_req_begin_(struct env_req *req, env_cb cb)

@@ -24,7 +24,7 @@ struct fair_use {
  * entry may be larger than a share. The total can then exceed the limit by that entry. */
 static inline bool fair_share_admits(struct fair_use use, uint64_t amount)
 {
-    uint64_t open = use.limit - use.limit / 4;
+    uint64_t open = use.limit / 4 * 3 + use.limit % 4 * 3 / 4;
 
     if (use.total < open && use.own < 2 * (open - use.total))
         return true;
@@ -32,11 +32,13 @@ static inline bool fair_share_admits(struct fair_use use, uint64_t amount)
            use.own + amount <= (use.limit - use.total) / FAIR_SHARE_RESERVE_PARTS + 1;
 }
 
-/* The same for a use that ends other uses, such as an acknowledgement. One tenant gets three
- * quarters of the limit. */
+/* The same for a use without which other uses cannot end, such as an acknowledgement. It may also
+ * take half of the reserve, and one tenant gets three quarters of the limit. */
 static inline bool fair_share_admits_urgent(struct fair_use use)
 {
-    return use.total < use.limit && use.own < 3 * (use.limit - use.total);
+    uint64_t open = use.limit - use.limit / 8;
+
+    return (use.total < open && use.own < 6 * (open - use.total)) || fair_share_admits(use, 1);
 }
 
 /* Returns true if a tenant may take `amount` from the largest one. Afterwards it still holds no

@@ -9,7 +9,6 @@
 #include "base/text.h"
 #include "compute/quota/admission.h"
 #include "compute/broker/consume/consume.h"
-#include "compute/broker/tenant.h"
 #include "compute/forget.h"
 #include "compute/monitoring/losses.h"
 #include "compute/monitoring/mirror_lag.h"
@@ -171,6 +170,8 @@ void compute_node_destroy(struct compute_node *node)
     grpc_gateway_destroy(node->gateway);
     broker_deinit(&node->broker);
     admission_destroy(node->admission);
+    ASSERT(node->output.bytes.total == 0);
+    ceilings_deinit(&node->ceilings);
     renewal_destroy(node->renewal);
     forget_destroy(node->forget);
     transactions_destroy(node->transactions);
@@ -432,6 +433,7 @@ static void compute_sweep(struct env_timer *timer)
 
     broker_sweep(&node->broker);
     traffic_sample(node->traffic);
+    ceiling_report_sweep(&node->ceiling_report);
     env_timer_after_ms(node->env, &node->sweep_timer, COMPUTE_SWEEP_MS, compute_sweep);
 }
 
@@ -485,6 +487,9 @@ void compute_node_on_scrape(void *context)
     ownership_each_serving(node->ownership, note_mirror_lag, node);
     transactions_show(node->transactions);
     losses_show(node->losses, &node->metrics);
+    ceiling_report_show(&node->ceiling_report, &node->metrics);
+    node->metrics.output_bytes = node->output.bytes.total;
+    node->metrics.uncounted_count = metering_uncounted(node->metering);
     sleep_gauges_add_totals(&node->monitoring, &node->metrics);
     node->metrics.paced_count = node->pace.paced_count;
     node->metrics.shard_count = ownership_count(node->ownership);
@@ -630,10 +635,11 @@ static bool compute_open_further_ports(struct compute_node *node)
     return status == STATUS_OK;
 }
 
-static void compute_put_cuts(struct writer *out, void *context)
+static void compute_put_gauges(struct writer *out, void *context)
 {
     const struct compute_node *node = (const struct compute_node *)context;
 
+    ceiling_report_put(&node->ceiling_report, out);
     witness_link_put_cuts(&node->witness, out);
     reach_put_cuts(node->reach, out);
 }
@@ -643,7 +649,7 @@ static void compute_on_gauges(struct rpc_request *request, void *context)
     struct compute_node *node = (struct compute_node *)context;
 
     compute_node_on_scrape(node);
-    probe_service_answer(node->env, request, compute_put_cuts, node);
+    probe_service_answer(node->env, request, compute_put_gauges, node);
 }
 
 /* Adds the methods of the other parts to the internal port. */
@@ -657,6 +663,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     send_service_serve(&node->send_service, server);
     group_admin_serve(&node->group_admin, server);
     losses_serve(node->losses, server);
+    ceiling_report_serve(&node->ceiling_report, server);
     metering_serve(node->metering, server);
     traffic_serve(node->traffic, server);
     node->figures_service =
@@ -795,7 +802,12 @@ static void compute_make_routing(struct compute_node *node)
         .metrics = &node->metrics,
         .meta = node->meta,
         .view = node->view,
-        .ownership = node->ownership };
+        .ownership = node->ownership,
+        .ceilings = &node->ceilings,
+        .output = &node->output };
+    node->ceilings.env = node->env;
+    node->output.view = node->view;
+    node->output.limit_bytes = node->config->request_bytes;
     node->admission = admission_create(&admission);
 
     const struct router_options router = { .env = node->env,
@@ -821,17 +833,14 @@ static struct pool_uses compute_measure(void *context)
     const struct compute_config *config = node->config;
     uint64_t connection_count = node->port == NULL ? 0 : port_connection_count(node->port);
     uint64_t classic_count = node->port == NULL ? 0 : port_classic_client_count(node->port);
-    uint64_t request_bytes = 0;
     struct pool_uses uses = { { 0 } };
 
-    for (const struct tenant *tenant = node->broker.tenants; tenant != NULL;
-         tenant = (const struct tenant *)tenant->hh.next)
-        request_bytes += tenant->request_bytes;
     pool_uses_set(&uses, POOL_CONNECTIONS, connection_count, config->connection_limit);
     pool_uses_set(&uses, POOL_CLIENTS, u64_max(session_count(node->sessions), classic_count),
         config->client_limit);
     pool_uses_set(&uses, POOL_STATE_BYTES, node->metrics.state_bytes, config->node_state_bytes);
-    pool_uses_set(&uses, POOL_REQUEST_BYTES, request_bytes, config->request_bytes);
+    pool_uses_set(&uses, POOL_REQUEST_BYTES,
+        u64_max(node->broker.used.request_bytes, node->output.bytes.total), config->request_bytes);
     return uses;
 }
 
@@ -945,6 +954,8 @@ static void compute_make_operations(struct compute_node *node)
     node->group_metrics = group_metrics_create(&node->monitoring);
     node->topic_metrics = topic_metrics_create(&node->monitoring);
     node->losses = losses_create(&node->monitoring, node->meta);
+    node->ceiling_report = (struct ceiling_report){ &node->monitoring, &node->ceilings };
+    ceiling_report_register(&node->ceiling_report);
 
     node->ask_service = (struct ask_service){ .env = node->env, .asker = &node->asker };
     node->send_service = (struct send_service){ .broker = &node->broker };
@@ -984,6 +995,8 @@ static void compute_make_gateway(struct compute_node *node)
     broker->meta = node->meta;
     broker->router = node->router;
     broker->admission = node->admission;
+    broker->ceilings = &node->ceilings;
+    broker->output = &node->output;
     broker->forwarder = node->forwarder;
     broker->ownership = node->ownership;
     broker->membership = node->membership;

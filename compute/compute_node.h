@@ -21,7 +21,7 @@
 #include "compute/broker/broker.h"
 #include "compute/broker/consume/arrivals.h"
 #include "compute/broker/clients/session.h"
-#include "compute/monitoring/monitoring_sources.h"
+#include "compute/monitoring/ceiling_report.h"
 #include "compute/shard/shard.h"
 #include "compute/shard/shard_pace.h"
 
@@ -43,6 +43,8 @@ struct compute_node {
     struct forwarder *forwarder; /* to other compute nodes */
     struct revoked revoked;
     struct forward_service *service; /* from them; NULL: not open */
+    struct ceilings ceilings;
+    struct output output;
     struct admission *admission;
     struct router *router;
     struct asker asker;
@@ -63,6 +65,7 @@ struct compute_node {
     struct arrivals arrivals; /* of push consumers, through this node */
     struct group_start *starts;
     struct monitoring_sources monitoring;
+    struct ceiling_report ceiling_report;
     struct group_metrics *group_metrics;
     struct topic_metrics *topic_metrics;
     struct access *access;

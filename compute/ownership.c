@@ -141,7 +141,7 @@ static void ownership_on_weigh(struct env_timer *timer)
             LOG_EVENT(options->env, now == SHARD_UNRESTRICTED ? LOG_INFO : LOG_WARN,
                 now == SHARD_UNRESTRICTED ? "shard.unrestricted" : "shard.restricted",
                 "shard=%llu instance=%llu level=%d", (unsigned long long)owned->id,
-                (unsigned long long)owned->instance.value, (int)now);
+                (unsigned long long)owned->instance.value, (int)(now - (now >= SHARD_FEW_RETRIES)));
         owned->restriction = now;
         if (owned->shard != NULL)
             shard_restrict(owned->shard, now);
@@ -435,6 +435,7 @@ static void ownership_open(struct owned_shard *owned)
         .meta = options->meta,
         .link = options->link,
         .pace = options->pace,
+        .instance = owned->instance,
         .time = cluster_view_clock,
         .time_context = options->view,
         .drift_ms = cluster_view_drift_ms(options->view),

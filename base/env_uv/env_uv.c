@@ -181,7 +181,6 @@ static void timers_run(struct env_uv *uv)
 {
     struct timers_node *node;
 
-    uv->env.turn_ns = env_uv_now_ns(&uv->env);
     uint32_t limit = timers_advance(&uv->timers, uv->env.turn_ns);
     while (limit-- > 0 && (node = timers_take(&uv->timers)) != NULL) {
         struct env_timer *timer = CONTAINER_OF(node, struct env_timer, impl);
@@ -219,7 +218,8 @@ static void turn_on_prepare(uv_prepare_t *prepare)
     struct env_uv *uv = CONTAINER_OF(prepare, struct env_uv, prepare);
 
     env_uv_read_waiting(uv);
-    read_order_turn(&uv->order);
+    uv->env.turn_ns = env_uv_now_ns(&uv->env);
+    read_order_turn(&uv->order, uv->env.turn_ns);
     mem_settle(&uv->mem);
     env_uv_heap_advise(uv);
     timers_run(uv);

@@ -7,6 +7,8 @@
 #include <errno.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/env_uv/env_uv_tcp.h"
@@ -58,14 +60,24 @@ static bool read_waits(struct env_stream *stream)
     return true;
 }
 
+/* Other nodes' streams have no group, and are never refused or slowed. */
+static uint64_t behind_ns_of(const struct env_stream *stream)
+{
+    return stream->order.group == 0
+               ? 0
+               : read_order_behind_ns(&stream->uv->order, &stream->order, stream->uv->env.turn_ns);
+}
+
 /* `code` is a count of bytes in the read buffer, or libuv's for an end. */
 static void read_tell(struct env_stream *stream, ssize_t code)
 {
     if (code > 0) {
         struct bytes data = bytes_make(stream->uv->read_buffer, (size_t)code);
         stream->on_read(stream, STATUS_OK, data, stream->context);
-        return;
     }
+    stream->uv->env.read_delay = (struct env_read_delay){ 0, 0 };
+    if (code > 0)
+        return;
     stream->is_ended = true;
     env_uv_read_stop(stream);
     enum status status = code == UV_EOF ? STATUS_END : STATUS_DISCONNECTED;
@@ -87,10 +99,12 @@ static void libuv_on_data(uv_stream_t *handle, ssize_t code, const uv_buf_t *buf
 {
     struct env_stream *stream = CONTAINER_OF(handle, struct env_stream, tcp);
 
-    if (code == UV_ENOBUFS && buffer->base == NULL)
+    if (code == UV_ENOBUFS && buffer->base == NULL) {
         edges_watch(stream);
-    else if (code != 0 && code != UV_ENOBUFS) /* 0: nothing there after all */
+    } else if (code != 0 && code != UV_ENOBUFS) { /* 0: nothing there after all */
+        stream->uv->env.read_delay.behind_ns = behind_ns_of(stream);
         read_tell(stream, code);
+    }
 }
 
 static void libuv_watch(struct env_stream *stream)
@@ -103,25 +117,60 @@ static void libuv_watch(struct env_stream *stream)
 
 /* ---- streams that we read -------------------------------------------------------------------- */
 
-/* True: there may be more. */
-static bool read_once(struct env_stream *stream)
+/* Reads, and gives the time for which the kernel has had the last of the bytes; 0 if it does not
+ * tell. The wait in our queue says little about a socket that holds many reads. */
+static ssize_t read_with_age(struct env_stream *stream, uint64_t *age_ns)
 {
-    ssize_t got = read(descriptor_of(stream), stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES);
+    union {
+        struct cmsghdr head;
+        uint8_t bytes[CMSG_SPACE(sizeof(struct timespec))];
+    } control;
+    struct iovec slice = { stream->uv->read_buffer, ENV_UV_READ_BUFFER_BYTES };
+    struct msghdr message = { .msg_iov = &slice,
+        .msg_iovlen = 1,
+        .msg_control = &control,
+        .msg_controllen = sizeof(control) };
+    struct timespec came, now;
+
+    if (!stream->has_timestamps)
+        env_uv_socket_option(descriptor_of(stream), SOL_SOCKET, SO_TIMESTAMPNS, 1);
+    stream->has_timestamps = true;
+    ssize_t got = recvmsg(descriptor_of(stream), &message, 0);
+    if (got <= 0 || message.msg_controllen < CMSG_LEN(sizeof(came)) ||
+        control.head.cmsg_type != SCM_TIMESTAMPNS || clock_gettime(CLOCK_REALTIME, &now) != 0)
+        return got;
+    memcpy(&came, control.bytes + CMSG_LEN(0), sizeof(came));
+    int64_t apart_ns =
+        (now.tv_sec - came.tv_sec) * INT64_C(1000000000) + now.tv_nsec - came.tv_nsec;
+    *age_ns = apart_ns > 0 ? (uint64_t)apart_ns : 0;
+    return got;
+}
+
+/* True: there may be more. */
+static bool read_once(struct env_stream *stream, uint64_t queued_ns)
+{
+    struct env *env = &stream->uv->env;
+    uint64_t behind_ns = behind_ns_of(stream), age_ns = 0;
+    ssize_t got = behind_ns > 0 ? read_with_age(stream, &age_ns)
+                                : read(descriptor_of(stream), stream->uv->read_buffer,
+                                      ENV_UV_READ_BUFFER_BYTES);
 
     if (got < 0 && (errno == EAGAIN || errno == EINTR))
         return errno == EINTR;
+    env->read_delay =
+        (struct env_read_delay){ behind_ns, u64_min(behind_ns, u64_max(age_ns, queued_ns)) };
     read_tell(stream, got > 0 ? got : got == 0 ? UV_EOF : uv_translate_sys_error(errno));
     return got == ENV_UV_READ_BUFFER_BYTES;
 }
 
 /* Until it is empty or waits. A read callback may stop the stream, start it again or close it. Its
  * memory lasts for the turn. */
-static void read_on(struct env_stream *stream)
+static void read_on(struct env_stream *stream, uint64_t queued_ns)
 {
     bool has_more;
 
     do {
-        has_more = read_once(stream);
+        has_more = read_once(stream, queued_ns);
         if (!stream->is_reading || stream->watcher == WATCHER_LIBUV)
             return;
     } while (has_more && !read_waits(stream));
@@ -143,7 +192,7 @@ static void edge_take(const struct epoll_event *edge)
     if (read_order_is_waiting(&stream->order) || read_waits(stream))
         return;
     stream->prompt_count++;
-    read_on(stream);
+    read_on(stream, 0);
 }
 
 /* All in one turn, or a group would wait for another's crowd after all. */
@@ -167,7 +216,7 @@ void env_uv_read_waiting(struct env_uv *uv)
         struct read_order_stream *next = read_order_next(&uv->order, uv->env.turn_ns);
         if (next == NULL)
             return;
-        read_on(CONTAINER_OF(next, struct env_stream, order));
+        read_on(CONTAINER_OF(next, struct env_stream, order), uv->env.turn_ns - next->queued_ns);
     }
 }
 

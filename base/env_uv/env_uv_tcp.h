@@ -27,6 +27,7 @@ struct env_stream {
     uint32_t prompt_count;    /* of edges that were read at once, since it last waited */
     bool has_more_than_bytes; /* an edge told of an end, an error or urgent data */
     bool is_reading;          /* its owner wants it */
+    bool has_timestamps;      /* the kernel notes when its bytes arrive */
     bool is_ended;            /* a read callback said so: no other may follow */
     bool is_closing;
     bool is_closed;

@@ -6,14 +6,47 @@
 #include "base/list.h"
 
 #define READS_A_TURN_MAX 8 /* of one stream, in pieces of the read buffer */
-/* Who waits behind hundreds gains nothing by short turns, and each turn has its cost. */
+/* Who waits behind hundreds gains nothing by short turns, and each turn has its cost. Another
+ * tenant does gain, so turns stay short for MIXED_NS after two tenants were read. */
+#define MIXED_NS       100000000u
 #define NS_A_WAITER    1000u
 #define WAITERS_NS_MAX 1000000u
+#define PAUSE_NS       (2 * READ_ORDER_WINDOW_NS) /* so long a turn is a pause of the process */
 
-void read_order_turn(struct read_order *order)
+static void count_queued(struct read_order_group *group, uint64_t turn_ns, uint64_t now_ns)
 {
+    uint64_t length_ns = now_ns - group->window_ns;
+
+    group->queued_ns += turn_ns;
+    if (length_ns < READ_ORDER_WINDOW_NS)
+        return;
+    if (turn_ns >= PAUSE_NS || length_ns >= 2 * PAUSE_NS || 3 * group->queued_ns < length_ns)
+        group->behind_ns = now_ns;
+    group->window_ns = now_ns;
+    group->queued_ns = 0;
+}
+
+void read_order_turn(struct read_order *order, uint64_t now_ns)
+{
+    struct read_order_group *group;
+
+    DL_FOREACH(order->queued, group)
+    {
+        count_queued(group, now_ns - order->turn_ns, now_ns);
+    }
     order->turn++;
+    order->turn_ns = now_ns;
     order->reading = NULL;
+}
+
+uint64_t read_order_behind_ns(
+    const struct read_order *order, const struct read_order_stream *stream, uint64_t now_ns)
+{
+    const struct read_order_group *group = &order->groups[stream->group];
+
+    return group->behind_ns == group->window_ns || now_ns - group->window_ns >= PAUSE_NS
+               ? 0
+               : now_ns - group->behind_ns;
 }
 
 static void charge(struct read_order *order, struct read_order_group *next, uint64_t now_ns)
@@ -27,7 +60,9 @@ static void charge(struct read_order *order, struct read_order_group *next, uint
 static bool has_time(const struct read_order *order, struct read_order_group *group)
 {
     if (group->turn != order->turn || group->spent_ns_max == 0) {
-        uint64_t more_ns = u64_min((uint64_t)group->waiting_count * NS_A_WAITER, WAITERS_NS_MAX);
+        uint64_t more_ns = order->asked_ns < order->mixed_until_ns
+                               ? 0
+                               : u64_min((uint64_t)group->waiting_count * NS_A_WAITER, WAITERS_NS_MAX);
 
         group->turn = order->turn;
         group->spent_ns = 0;
@@ -36,8 +71,14 @@ static bool has_time(const struct read_order *order, struct read_order_group *gr
     return group->spent_ns <= group->spent_ns_max;
 }
 
-static void begin_reading(const struct read_order *order, struct read_order_stream *stream)
+static void begin_reading(struct read_order *order, struct read_order_stream *stream)
 {
+    uint32_t tenant = (stream->group + 1) / 2;
+
+    if (tenant != 0 && tenant != order->tenant) {
+        order->mixed_until_ns = order->tenant == 0 ? 0 : order->asked_ns + MIXED_NS;
+        order->tenant = tenant;
+    }
     stream->turn = order->turn;
     stream->count = 1;
 }
@@ -64,6 +105,7 @@ bool read_order_waits(struct read_order *order, struct read_order_stream *stream
     }
     DL_APPEND(group->queue, stream);
     stream->waits_in = group;
+    stream->queued_ns = now_ns;
     order->reading = NULL; /* or a crowd that arrives would use up the time of those that wait */
     return true;
 }

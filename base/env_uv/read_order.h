@@ -3,15 +3,19 @@
  * A turn that reads all that many streams have takes milliseconds, while answers of storage,
  * workers that are done and deferred requests wait. So it reads for a while, and the other streams
  * wait in a queue, where they cost nothing. Each group of streams has its own while and its own
- * queue: who has one stream does not wait behind another's thousand. */
+ * queue: who has one stream does not wait behind another's thousand.
+ *
+ * A group is *behind* while it has a queue for a third of the time, in each consecutive window. Only
+ * a group that wants more than its share of a saturated loop gets there. */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#define READ_ORDER_NS_MAX 250000u /* of a turn, shared by the groups that have a queue */
-#define READ_ORDER_GROUPS 256u
+#define READ_ORDER_NS_MAX    250000u /* of a turn, shared by the groups that have a queue */
+#define READ_ORDER_GROUPS    2049u /* group 0 has no tenant; 1 and 2 are one tenant's, and so on */
+#define READ_ORDER_WINDOW_NS UINT64_C(250000000)
 
 struct read_order_stream {
     uint32_t group; /* in: below READ_ORDER_GROUPS */
@@ -19,6 +23,7 @@ struct read_order_stream {
     /* private */
     uint32_t count;                    /* of reads in `turn` */
     uint64_t turn;                     /* when it was read last */
+    uint64_t queued_ns;                /* when it began to wait */
     struct read_order_group *waits_in; /* NULL: it does not wait */
     struct read_order_stream *prev, *next;
 };
@@ -28,6 +33,8 @@ struct read_order_group {
     uint64_t spent_ns, spent_ns_max;
     struct read_order_stream *queue;
     uint32_t waiting_count;
+    uint64_t window_ns, queued_ns; /* when its window began, and the time in it with a queue */
+    uint64_t behind_ns;            /* when the first window of the current series began */
     struct read_order_group *prev, *next; /* of those with a queue */
 };
 
@@ -37,13 +44,18 @@ struct read_order {
 
     /* private */
     struct read_order_group *reading; /* who pays for the time since `asked_ns`; NULL: nobody */
-    uint64_t asked_ns;
+    uint64_t asked_ns, turn_ns;
+    uint64_t mixed_until_ns;
+    uint32_t tenant; /* that was read last */
     struct read_order_group *queued;
     uint32_t queued_count;
     struct read_order_group groups[READ_ORDER_GROUPS];
 };
 
-void read_order_turn(struct read_order *order); /* one ends */
+void read_order_turn(struct read_order *order, uint64_t now_ns); /* one ends */
+/* Returns for how long the stream's group has been behind, or 0. */
+uint64_t read_order_behind_ns(
+    const struct read_order *order, const struct read_order_stream *stream, uint64_t now_ns);
 /* The stream has something. True: it is not read now, and waits in its queue. */
 bool read_order_waits(struct read_order *order, struct read_order_stream *stream, uint64_t now_ns);
 /* The stream that has waited longest in a group with time left in this turn; NULL: there is none.

@@ -45,7 +45,7 @@ Test(fair_share, one_tenant_gets_half_and_three_quarters_for_urgent_uses)
     cr_assert_eq(ledger.total, LIMIT * 3 / 4);
 }
 
-Test(fair_share, a_hundred_greedy_tenants_leave_room_for_a_new_one)
+Test(fair_share, a_hundred_greedy_tenants_leave_space_for_a_new_one)
 {
     for (uint64_t tenant = 1; tenant <= 100; tenant++)
         cr_assert_gt(take_all(tenant), 0);

@@ -33,11 +33,11 @@ static void run(void)
 {
     struct read_order_stream *next;
 
-    read_order_turn(&order);
+    read_order_turn(&order, now_ns);
     for (unsigned i = 0; i < STREAM_COUNT; i++)
         read_until_it_waits(i);
     for (unsigned turn = 0; turn < TURN_COUNT; turn++) {
-        read_order_turn(&order);
+        read_order_turn(&order, now_ns);
         while ((next = read_order_next(&order, now_ns)) != NULL) {
             read_once((size_t)(next - streams));
             read_until_it_waits((size_t)(next - streams));
@@ -74,7 +74,7 @@ Test(read_order, in_a_group_of_its_own_it_has_half_of_the_loop)
 
 Test(read_order, who_leaves_or_changes_its_group_keeps_the_queue_whole)
 {
-    read_order_turn(&order);
+    read_order_turn(&order, now_ns);
     read_until_it_waits(0);
     for (unsigned i = 1; i < 4; i++)
         cr_assert(read_order_waits(&order, &streams[i], now_ns));
@@ -83,10 +83,48 @@ Test(read_order, who_leaves_or_changes_its_group_keeps_the_queue_whole)
     read_order_leave(&order, &streams[2]);
     read_order_leave(&order, &streams[0]);
     cr_expect_null(read_order_next(&order, now_ns), "the turn's time is used up");
-    read_order_turn(&order);
+    read_order_turn(&order, now_ns);
     cr_expect(read_order_waits(&order, &streams[0], now_ns), "others were there first");
     cr_expect_eq(read_order_next(&order, now_ns), &streams[1]);
     cr_expect_eq(read_order_next(&order, now_ns), &streams[3]);
     cr_expect_eq(read_order_next(&order, now_ns), &streams[0]);
     cr_expect_not(read_order_has_waiting(&order));
+}
+
+/* Runs turns of 1 ms. Stream 0 has more to read in `busy` turns of ten. */
+static void run_for_ms(unsigned ms, unsigned busy)
+{
+    for (unsigned turn = 0; turn < ms; turn++) {
+        uint64_t end_ns = now_ns + 1000000;
+
+        read_order_leave(&order, &streams[0]);
+        if (turn % 10 < busy)
+            read_until_it_waits(0);
+        read_order_turn(&order, now_ns = end_ns);
+    }
+}
+
+Test(read_order, only_a_standing_queue_makes_a_group_behind)
+{
+    now_ns = UINT64_C(100000000000);
+    streams[0].group = 1;
+    streams[1].group = 2;
+    run_for_ms(3000, 2);
+    cr_assert_eq(read_order_behind_ns(&order, &streams[0], now_ns), 0);
+    run_for_ms(3000, 9);
+    cr_assert_geq(read_order_behind_ns(&order, &streams[0], now_ns), UINT64_C(2700000000));
+    cr_assert_eq(read_order_behind_ns(&order, &streams[1], now_ns), 0, "another group is not");
+    run_for_ms(600, 0);
+    cr_assert_eq(read_order_behind_ns(&order, &streams[0], now_ns), 0);
+}
+
+Test(read_order, a_pause_of_the_process_is_no_overload)
+{
+    now_ns = UINT64_C(100000000000);
+    streams[0].group = 1;
+    run_for_ms(3000, 10);
+    now_ns += UINT64_C(2000000000);
+    cr_assert_eq(read_order_behind_ns(&order, &streams[0], now_ns), 0);
+    run_for_ms(100, 10);
+    cr_assert_eq(read_order_behind_ns(&order, &streams[0], now_ns), 0);
 }

@@ -9,6 +9,7 @@
  * and its cursor. */
 #include "compute/admin/message_search.h"
 
+#include "base/fair_share.h"
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/list.h"
@@ -18,6 +19,7 @@
 #define SCROLL_HEAD_BYTES 8u
 #define PAGE_BYTES        (1u << 20) /* no further step above it */
 #define ARENA_BYTES_MAX   (64u << 20)
+#define NODE_SEARCHES_MAX 256u
 #define AHEAD_HITS_MAX    8u          /* that a shard keeps before it is the head */
 #define AHEAD_BODY_BYTES  (16u << 10) /* a larger message waits until its shard is the head */
 #define ONE_ANSWER_PARTS  8u          /* of the time: no step begins in the last one */
@@ -459,12 +461,14 @@ static void run_step(struct message_search_run *run)
 /* A step may read much and find nothing, which no quota counts. */
 static bool run_enter(struct message_search_run *run)
 {
-    uint32_t count = 0;
+    struct fair_use use = { .limit = NODE_SEARCHES_MAX };
 
     for (const struct message_search_run *other = run->searcher->searches; other != NULL;
-        other = other->next)
-        count += other->op->instance.value == run->op->instance.value;
-    if (count == MESSAGE_SEARCH_OPEN_MAX)
+        other = other->next) {
+        use.total++;
+        use.own += other->op->instance.value == run->op->instance.value;
+    }
+    if (use.own == MESSAGE_SEARCH_OPEN_MAX || !fair_share_admits(use, 1))
         return false;
     DL_APPEND(run->searcher->searches, run);
     return true;

@@ -114,18 +114,13 @@ static void on_redirect(struct request *request)
         request, CODE_INTERNAL_SERVER_ERROR, "the node is stopping: nothing was stored, try again");
 }
 
-/* Sessions need these two, but a call has no connection of the public port. */
+/* Sessions need this, but a call has no connection of the public port. */
 static void on_attach(UNUSED struct request *request, UNUSED struct session *session)
 {
 }
 
-static bool on_drop_idle(UNUSED struct request *request, UNUSED const struct tenant *tenant)
-{
-    return false;
-}
-
 static const struct request_protocol protocol = {
-    .refuse = on_refuse, .redirect = on_redirect, .attach = on_attach, .drop_idle = on_drop_idle
+    .refuse = on_refuse, .redirect = on_redirect, .attach = on_attach
 };
 
 /* ---- the send -------------------------------------------------------------------------------- */

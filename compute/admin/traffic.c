@@ -136,6 +136,10 @@ static void sample_counter(const struct metering_counter *counter, void *context
         history->key = key_of(counter);
         HASH_ADD(hh, traffic->histories, key, sizeof(history->key), history);
     }
+    /* The counter was dropped, and has begun again. */
+    if (history->point_count > 0 &&
+        history->points[history->point_count - 1].messages > counter->message_count)
+        history->point_count = 0;
     history->round = traffic->round;
     push_sample(traffic, history, counter);
 }

@@ -15,6 +15,8 @@
 #include "compute/broker/backoff.h"
 #include "compute/broker/core/levels.h"
 #include "compute/broker/consume/receipt.h"
+#include "compute/quota/ceilings.h"
+#include "compute/quota/output.h"
 #include "compute/view/cluster_view.h"
 #include "compute/compute_config.h"
 #include "compute/compute_metrics.h"
@@ -24,6 +26,14 @@
 #define BROKER_CREATIONS_MAX 64u    /* groups that are being created at the same time */
 #define BROKER_POLL_TURNS    64u
 #define BROKER_PAUSE_NS      UINT64_C(15000000000) /* without a sweep: the node was paused */
+
+/* What an instance, or all of them, use of the node's client port. */
+struct broker_use {
+    uint64_t connection_count, request_count, request_bytes;
+    uint64_t finishing_count; /* of requests that end other work; they are not in `request_count` */
+};
+
+struct tenant;
 
 struct broker {
     struct env *env;
@@ -36,6 +46,8 @@ struct broker {
     struct meta_client *meta;
     struct router *router;
     struct admission *admission;
+    struct ceilings *ceilings;
+    struct output *output;
     struct asker *asker;
     struct forwarder *forwarder;
     struct ownership *ownership;
@@ -58,6 +70,11 @@ struct broker {
     struct recent_sends *sends;
     uint32_t request_limit; /* BROKER_REQUESTS_MAX; tests lower it */
 
+    /* The port sets these. The function closes a connection of that tenant, and returns false if
+     * it finds none. It chooses an idle one, or with `is_forced` one whose client holds nothing. */
+    bool (*close_connection)(void *port, const struct tenant *tenant, bool is_forced);
+    void *port;
+
     /* private to request_group.c */
     struct request *creators; /* requests that wait for their turn to create a group */
     uint32_t creating_count;
@@ -66,6 +83,7 @@ struct broker {
 
     /* private to tenant.c */
     struct tenant *tenants;
+    struct broker_use used;
     uint64_t tenant_refused_count;
 
     /* private to consume/consume.c */

@@ -15,6 +15,21 @@ bool request_refuse_with(struct request *request, enum client_code code, const c
     return false;
 }
 
+/* An error that no code has explained still counts, so a new limit cannot hide from health. */
+void request_count_refusal(struct request *request, enum client_code code, const char *text)
+{
+    enum ceiling ceiling = (enum ceiling)request->ceiling;
+
+    if (ceiling == CEILING_UNKNOWN && code / 100 == CODE_TOO_MANY_REQUESTS / 100)
+        ceiling = CEILING_BUSY;
+    if (ceiling == CEILING_UNKNOWN && code >= CODE_INTERNAL_SERVER_ERROR &&
+        code != CODE_UNSUPPORTED)
+        ceiling = CEILING_UNAVAILABLE;
+    if (ceiling != CEILING_UNKNOWN && request->grant.instance.value != 0)
+        ceilings_hit(request->broker->ceilings, request->grant.instance, ceiling, text);
+    request->ceiling = CEILING_NONE; /* one refusal may pass here twice */
+}
+
 /* In a new cluster with too few storage nodes, a retry cannot help. Counting the nodes walks the
  * view, so it is done only for a request that has waited until its deadline. */
 static void explain_missing_storage(const struct request *request, struct refusal *refusal)

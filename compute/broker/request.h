@@ -17,7 +17,6 @@
 #include "compute/broker/clients/session.h"
 
 struct request;
-struct tenant;
 
 typedef void (*request_next)(struct request *request);
 typedef void (*request_topic_next)(struct request *request, const struct view_topic *topic);
@@ -33,8 +32,6 @@ struct request_protocol {
     void (*release)(struct request *request);
     /* The session's client has used this request's connection for the first time. */
     void (*attach)(struct request *request, struct session *session);
-    /* Closes an idle connection of that tenant. Returns false if there is none. */
-    bool (*drop_idle)(struct request *request, const struct tenant *tenant);
 };
 
 struct request {
@@ -47,6 +44,7 @@ struct request {
     struct sdk sdk;
     uint64_t connection; /* a number that no other connection of this node has */
     uint64_t begun_ns;
+    uint64_t waited_ns;    /* before it was read, because the node is saturated */
     uint64_t until_ns;     /* the answer is due by then */
     bool has_deadline;     /* false: the client waits beyond `until_ns` */
     bool may_create_group; /* if the setting auto-create-group allows it */
@@ -54,8 +52,11 @@ struct request {
 
     void *state;       /* belongs to the operation that serves the request */
     bool is_confirmed; /* the view has caught up with the leader since the last successful lookup */
+    /* Set it before a refusal whose code does not say enough. It is an enum ceiling. */
+    uint8_t ceiling;
 
     /* private to tenant.c */
+    bool is_finishing;
     struct tenant *tenant;
     size_t tenant_bytes;
 
@@ -111,6 +112,8 @@ static inline void request_refuse(struct request *request, const struct refusal 
     request->protocol->refuse(request, refusal);
 }
 
+/* A gateway calls this for each refusal, so that health can report the cluster's ceilings. */
+void request_count_refusal(struct request *request, enum client_code code, const char *text);
 /* Always returns false, so that a check can end with `return request_refuse_with(...)`. */
 bool request_refuse_with(struct request *request, enum client_code code, const char *format, ...)
     PRINTF_LIKE(3, 4);
@@ -142,6 +145,10 @@ bool request_confirm_strictly(struct request *request);
 MUST_USE bool request_keep_layout(struct request *request, struct layout *layout);
 /* Creates a missing group, if the request may. */
 void request_find_group(struct request *request, struct bytes name, request_group_next next);
+/* Holds the request in a list of those that wait to create a group or a topic. */
+void request_await_creation(struct request *request, struct request **list);
+/* Removes and returns the first request of that list, which is still held. */
+struct request *request_next_creator(struct request **list);
 /* Refuses the request because its last lookup found nothing. `what` is "topic" or "group". */
 void request_refuse_missing(struct request *request, enum client_code code, const char *what);
 MUST_USE bool request_may_read(struct request *request, const struct view_topic *topic);

@@ -3,11 +3,12 @@
  * lease, and the metadata service would declare the node lost. */
 #include "base/list.h"
 #include "base/text.h"
-#include "compute/broker/request.h"
+#include "compute/broker/tenant.h"
 #include "net/proto/group_defaults.h"
 #include "net/rpc/meta_client.h"
 
 #define CREATE_TIMEOUT_NS UINT64_C(2000000000)
+#define CREATORS_FEW      4u
 
 static void look_up_group(struct request *request);
 
@@ -18,13 +19,32 @@ static void refuse_timeout(struct request *request)
         (int)request->name.size_bytes, (const char *)request->name.base);
 }
 
+/* An instance with few waiting requests goes first, or it would wait for another one's thousands. */
+void request_await_creation(struct request *request, struct request **list)
+{
+    request_hold(request);
+    if (request->tenant != NULL && request->tenant->creator_count++ < CREATORS_FEW)
+        DL_PREPEND2(*list, request, creator_prev, creator_next);
+    else
+        DL_APPEND2(*list, request, creator_prev, creator_next);
+}
+
+struct request *request_next_creator(struct request **list)
+{
+    struct request *request = *list;
+
+    DL_DELETE2(*list, request, creator_prev, creator_next);
+    if (request->tenant != NULL)
+        request->tenant->creator_count--;
+    return request;
+}
+
 /* A waiting request looks again first, because an earlier one may have created its group. */
 static void resume_creators(struct broker *broker)
 {
     while (broker->creators != NULL && broker->creating_count < BROKER_CREATIONS_MAX) {
-        struct request *request = broker->creators;
+        struct request *request = request_next_creator(&broker->creators);
 
-        DL_DELETE2(broker->creators, request, creator_prev, creator_next);
         if (!request_resume(request))
             continue;
         if (!request->has_deadline || env_turn_ns(broker->env) < request->until_ns)
@@ -61,8 +81,7 @@ static void create_group(struct request *request)
     struct broker *broker = request->broker;
 
     if (broker->creating_count == BROKER_CREATIONS_MAX) {
-        request_hold(request);
-        DL_APPEND2(broker->creators, request, creator_prev, creator_next);
+        request_await_creation(request, &broker->creators);
         return;
     }
     struct meta_client_call *call =

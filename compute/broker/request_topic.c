@@ -21,9 +21,8 @@ static void refuse_timeout(struct request *request)
 static void resume_creators(struct broker *broker)
 {
     while (broker->topic_creators != NULL && broker->topic_creating_count < BROKER_CREATIONS_MAX) {
-        struct request *request = broker->topic_creators;
+        struct request *request = request_next_creator(&broker->topic_creators);
 
-        DL_DELETE2(broker->topic_creators, request, creator_prev, creator_next);
         if (!request_resume(request))
             continue;
         if (!request->has_deadline || env_turn_ns(broker->env) < request->until_ns)
@@ -81,11 +80,11 @@ static void begin_creation(struct request *request)
 
     if (pass_topic(request))
         return;
-    request_hold(request);
     if (broker->topic_creating_count == BROKER_CREATIONS_MAX) {
-        DL_APPEND2(broker->topic_creators, request, creator_prev, creator_next);
+        request_await_creation(request, &broker->topic_creators);
         return;
     }
+    request_hold(request);
     broker->topic_creating_count++;
     request->create->deadline_ns = env_now_ns(broker->env) + CREATE_TIMEOUT_NS;
     meta_client_call(broker->meta, request->create);

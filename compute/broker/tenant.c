@@ -6,6 +6,11 @@
 
 #include "base/text.h"
 
+#define NS_PER_MS       UINT64_C(1000000)
+#define SEARCH_PAUSE_NS (100 * NS_PER_MS)
+#define SEARCHES_MAX    4u  /* of other tenants' connections, for one new connection */
+#define UNCLAIMED_PARTS 16u /* one such part of connection-limit belongs to no instance */
+
 static struct tenant *find_or_create(struct broker *broker, struct instance_id instance)
 {
     struct tenant *tenant;
@@ -21,100 +26,106 @@ static struct tenant *find_or_create(struct broker *broker, struct instance_id i
 
 static void free_if_unused(struct broker *broker, struct tenant *tenant)
 {
-    if (tenant->connection_count > 0 || tenant->request_count > 0)
+    const struct broker_use *used = &tenant->used;
+
+    if (used->connection_count > 0 || used->request_count > 0 || used->finishing_count > 0)
         return;
-    ASSERT(tenant->request_bytes == 0);
+    ASSERT(used->request_bytes == 0);
+    ASSERT(tenant->creator_count == 0);
     ASSERT(broker->tenants != NULL);
     HASH_DELETE(hh, broker->tenants, tenant);
     mem_free(broker->env->mem, tenant);
 }
 
-static bool is_at_limit(
-    const struct broker *broker, uint64_t used, uint64_t limit, bool is_preferred)
+/* An instance that is alone meets only the limits of the gateways. */
+static bool admits(
+    const struct broker *broker, struct fair_use use, uint64_t amount, enum tenant_urgency urgency)
 {
-    return used >= u64_max(limit / 2, 1) && cluster_view_instance_count(broker->view) > 1 &&
-           (!is_preferred || used >= limit - limit / 4);
+    return fair_share_admits(use, amount) || cluster_view_instance_count(broker->view) <= 1 ||
+           (urgency != TENANT_USUAL && fair_share_admits_urgent(use));
 }
 
-/* Writes the reason into `why`. The log gets a line only when the count doubles, so a flood of
- * requests cannot fill it. */
-static void explain(
-    struct request *request, const char *setting, uint64_t limit, char why[TENANT_TEXT_BYTES])
+/* The log gets a line only when the count doubles, so a flood of requests cannot fill it. */
+void tenant_explain(struct request *request, enum ceiling ceiling, const char *setting,
+    struct fair_use use, char why[TENANT_TEXT_BYTES])
 {
     const struct view_instance *instance = request_instance(request);
+    bool is_alone = cluster_view_instance_count(request->broker->view) <= 1;
+    const char *part = is_alone ? "all" : use.own >= use.limit / 2 ? "half" : "its share";
     uint64_t count = ++request->broker->tenant_refused_count;
 
+    request->ceiling = (uint8_t)ceiling;
     if ((count & (count - 1)) == 0)
         LOG_EVENT(request->broker->env, LOG_WARN, "instance.refused",
             "instance=%llu limit=\"%s\" count=%llu",
             (unsigned long long)request->grant.instance.value, setting, (unsigned long long)count);
     (void)text_format(why, TENANT_TEXT_BYTES,
-        "instance \"%.64s\" has half of this node's %s of %llu; the rest is kept for other "
-        "instances",
-        instance == NULL ? "?" : instance->name, setting, (unsigned long long)limit);
+        "instance \"%.64s\" has %s of this node's %s of %llu%s",
+        instance == NULL ? "?" : instance->name, part, setting, (unsigned long long)use.limit,
+        is_alone ? "" : "; the rest is kept for other instances");
 }
 
-/* ---- connections and requests ---------------------------------------------------------------- */
+/* ---- connections ----------------------------------------------------------------------------- */
 
-static enum tenant_verdict admit_request(struct request *request, struct tenant *tenant,
-    size_t request_bytes, bool is_preferred, char why[TENANT_TEXT_BYTES])
+/* A search looks at all connections, so one that has failed is not repeated at once. */
+static bool close_connection(struct broker *broker, struct tenant *tenant, bool is_forced)
 {
-    const struct broker *broker = request->broker;
+    uint64_t now_ns = env_turn_ns(broker->env);
 
-    if (is_at_limit(broker, tenant->request_count, broker->request_limit, is_preferred)) {
-        explain(request, "limit on requests at once", broker->request_limit, why);
-        return TENANT_TOO_MANY_REQUESTS;
-    }
-    /* This request's own size is left out, because one request may be larger than half. */
-    if (is_at_limit(broker, tenant->request_bytes, broker->config->request_bytes, is_preferred)) {
-        explain(request, "request-bytes", broker->config->request_bytes, why);
-        return TENANT_TOO_MANY_REQUESTS;
-    }
-    request->tenant = tenant;
-    request->tenant_bytes = request_bytes;
-    tenant->request_count++;
-    tenant->request_bytes += request_bytes;
-    return TENANT_ADMITTED;
+    if (now_ns < tenant->searched_ns[is_forced] + SEARCH_PAUSE_NS)
+        return false;
+    if (broker->close_connection(broker->port, tenant, is_forced))
+        return true;
+    tenant->searched_ns[is_forced] = now_ns;
+    return false;
 }
 
-enum tenant_verdict tenant_admit(struct request *request, struct tenant **owner,
-    size_t request_bytes, bool is_preferred, char why[TENANT_TEXT_BYTES])
+/* Connections last for days, so refusing new ones would never even out the shares. */
+static bool take_connection(struct broker *broker, const struct tenant *taker)
 {
-    struct broker *broker = request->broker;
-    uint64_t limit = broker->config->connection_limit;
-    enum tenant_verdict verdict = TENANT_TOO_MANY_CONNECTIONS;
+    uint64_t now_ns = env_turn_ns(broker->env);
 
-    ASSERT(request->tenant == NULL);
-    if (*owner != NULL && (*owner)->instance.value == request->grant.instance.value)
-        return admit_request(request, *owner, request_bytes, is_preferred, why);
-    if (tenant_is_deleted(broker, *owner))
-        tenant_end_connection(broker, owner);
-    struct tenant *tenant = find_or_create(broker, request->grant.instance);
-    if (*owner == NULL && (!is_at_limit(broker, tenant->connection_count, limit, is_preferred) ||
-                              request->protocol->drop_idle(request, tenant))) {
-        *owner = tenant;
-        tenant->connection_count++;
+    for (unsigned i = 0; i < SEARCHES_MAX; i++) {
+        struct tenant *largest = NULL;
+
+        for (struct tenant *tenant = broker->tenants; tenant != NULL;
+            tenant = (struct tenant *)tenant->hh.next) {
+            if (now_ns >= tenant->searched_ns[true] + SEARCH_PAUSE_NS &&
+                (largest == NULL || tenant->used.connection_count > largest->used.connection_count))
+                largest = tenant;
+        }
+        /* Only a much smaller tenant takes, or greedy ones would keep closing each other's. */
+        if (largest == NULL || !fair_share_may_take(2 * taker->used.connection_count,
+                                   largest->used.connection_count, 1))
+            return false;
+        const struct instance_id instance = largest->instance;
+        if (close_connection(broker, largest, true)) {
+            ceilings_hit(broker->ceilings, instance, CEILING_CONNECTIONS,
+                "the node closed a connection for an instance with fewer connections");
+            return true;
+        }
     }
-    if (*owner != NULL)
-        verdict = admit_request(request, tenant, request_bytes, is_preferred, why);
-    else
-        explain(request, "connection-limit", limit, why);
-    free_if_unused(broker, tenant);
-    return verdict;
+    return false;
 }
 
-void tenant_end_request(struct request *request)
+static struct fair_use connections_of(const struct broker *broker, const struct tenant *tenant)
 {
-    struct tenant *tenant = request->tenant;
+    return (struct fair_use){ .limit = broker->config->connection_limit,
+        .total = broker->used.connection_count,
+        .own = tenant->used.connection_count };
+}
 
-    if (tenant == NULL)
-        return;
-    ASSERT(tenant->request_count > 0);
-    ASSERT(tenant->request_bytes >= request->tenant_bytes);
-    tenant->request_count--;
-    tenant->request_bytes -= request->tenant_bytes;
-    request->tenant = NULL;
-    free_if_unused(request->broker, tenant);
+/* Some connections stay free, because a client must connect before it can name its instance. */
+static bool admit_connection(
+    struct broker *broker, struct tenant *tenant, enum tenant_urgency urgency)
+{
+    const struct fair_use use = connections_of(broker, tenant);
+
+    if (cluster_view_instance_count(broker->view) <= 1 ||
+        (admits(broker, use, 1, urgency) && use.total < use.limit - use.limit / UNCLAIMED_PARTS))
+        return true;
+    return (use.own > 0 && close_connection(broker, tenant, false)) ||
+           take_connection(broker, tenant);
 }
 
 void tenant_end_connection(struct broker *broker, struct tenant **owner)
@@ -123,10 +134,133 @@ void tenant_end_connection(struct broker *broker, struct tenant **owner)
 
     if (tenant == NULL)
         return;
-    ASSERT(tenant->connection_count > 0);
-    tenant->connection_count--;
+    ASSERT(tenant->used.connection_count > 0);
+    tenant->used.connection_count--;
+    broker->used.connection_count--;
     *owner = NULL;
     free_if_unused(broker, tenant);
+}
+
+struct instance_id tenant_with_most_connections(const struct broker *broker)
+{
+    const struct tenant *largest = broker->tenants;
+
+    for (const struct tenant *tenant = largest; tenant != NULL;
+        tenant = (const struct tenant *)tenant->hh.next) {
+        if (tenant->used.connection_count > largest->used.connection_count)
+            largest = tenant;
+    }
+    return largest == NULL ? (struct instance_id){ 0 } : largest->instance;
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+static uint64_t *count_in(struct broker_use *used, bool is_finishing)
+{
+    return is_finishing ? &used->finishing_count : &used->request_count;
+}
+
+void tenant_add_bytes(struct request *request, size_t size_bytes)
+{
+    if (request->tenant == NULL)
+        return;
+    request->tenant_bytes += size_bytes;
+    request->tenant->used.request_bytes += size_bytes;
+    request->broker->used.request_bytes += size_bytes;
+}
+
+static enum tenant_verdict admit_request(struct request *request, struct tenant *tenant,
+    size_t request_bytes, enum tenant_urgency urgency, char why[TENANT_TEXT_BYTES])
+{
+    struct broker *broker = request->broker;
+    bool is_finishing = urgency == TENANT_FINISHING;
+    uint64_t *own = count_in(&tenant->used, is_finishing);
+    uint64_t *total = count_in(&broker->used, is_finishing);
+    const struct fair_use requests = {
+        .limit = broker->request_limit, .total = *total, .own = *own
+    };
+    const struct fair_use bytes = { .limit = broker->config->request_bytes,
+        .total = broker->used.request_bytes,
+        .own = tenant->used.request_bytes };
+
+    if (!admits(broker, requests, 1, urgency)) {
+        tenant_explain(request, CEILING_REQUESTS, "limit on requests at once", requests, why);
+        return TENANT_TOO_MANY_REQUESTS;
+    }
+    if (!admits(broker, bytes, request_bytes, urgency)) {
+        tenant_explain(request, CEILING_REQUEST_BYTES, "request-bytes", bytes, why);
+        return TENANT_TOO_MANY_REQUESTS;
+    }
+    request->tenant = tenant;
+    request->is_finishing = is_finishing;
+    ++*own;
+    ++*total;
+    tenant_add_bytes(request, request_bytes);
+    return TENANT_ADMITTED;
+}
+
+enum tenant_verdict tenant_admit(struct request *request, struct tenant **owner,
+    size_t request_bytes, enum tenant_urgency urgency, char why[TENANT_TEXT_BYTES])
+{
+    struct broker *broker = request->broker;
+    enum tenant_verdict verdict = TENANT_TOO_MANY_CONNECTIONS;
+
+    ASSERT(request->tenant == NULL);
+    if (*owner != NULL && (*owner)->instance.value == request->grant.instance.value)
+        return admit_request(request, *owner, request_bytes, urgency, why);
+    if (tenant_is_deleted(broker, *owner))
+        tenant_end_connection(broker, owner);
+    struct tenant *tenant = find_or_create(broker, request->grant.instance);
+    tenant->used.finishing_count++; /* closing its last connection must not free it */
+    if (*owner == NULL && admit_connection(broker, tenant, urgency)) {
+        *owner = tenant;
+        tenant->used.connection_count++;
+        broker->used.connection_count++;
+    }
+    tenant->used.finishing_count--;
+    if (*owner != NULL)
+        verdict = admit_request(request, tenant, request_bytes, urgency, why);
+    else
+        tenant_explain(
+            request, CEILING_CONNECTIONS, "connection-limit", connections_of(broker, tenant), why);
+    free_if_unused(broker, tenant);
+    return verdict;
+}
+
+void tenant_end_request(struct request *request)
+{
+    struct tenant *tenant = request->tenant;
+    struct broker *broker = request->broker;
+
+    if (tenant == NULL)
+        return;
+    ASSERT(*count_in(&tenant->used, request->is_finishing) > 0);
+    ASSERT(tenant->used.request_bytes >= request->tenant_bytes);
+    --*count_in(&tenant->used, request->is_finishing);
+    --*count_in(&broker->used, request->is_finishing);
+    tenant->used.request_bytes -= request->tenant_bytes;
+    broker->used.request_bytes -= request->tenant_bytes;
+    request->tenant = NULL;
+    free_if_unused(broker, tenant);
+}
+
+bool tenant_is_overloading(struct broker *broker, const struct tenant *tenant,
+    struct overload_sender *sender, uint64_t born_ms)
+{
+    struct env *env = broker->env;
+    const struct overload_send send = { .now_ms = env_turn_ns(env) / NS_PER_MS,
+        .wall_ms = cluster_view_time_ms(broker->view),
+        .born_ms = born_ms,
+        .behind_ms = env->read_delay.behind_ns / NS_PER_MS,
+        .waited_ms = env->read_delay.waited_ns / NS_PER_MS };
+
+    if (!overload_refuses(sender, &send, broker->config->overload_wait_ms))
+        return false;
+    broker->metrics->send_count++;
+    broker->metrics->send_failed_count++;
+    if (!BUG(env, overload_unreported))
+        ceilings_hit(broker->ceilings, tenant->instance, CEILING_OVERLOAD, NULL);
+    return true;
 }
 
 bool tenant_is_deleted(const struct broker *broker, const struct tenant *tenant)
@@ -136,17 +270,19 @@ bool tenant_is_deleted(const struct broker *broker, const struct tenant *tenant)
 
 /* ---- clients --------------------------------------------------------------------------------- */
 
-static bool has_too_many_clients(const struct request *request)
+static struct fair_use clients_of(const struct request *request)
 {
     const struct broker *broker = request->broker;
 
-    return is_at_limit(broker, session_count_of(broker->sessions, request->grant.instance),
-        broker->config->client_limit, false);
+    return (struct fair_use){ .limit = broker->config->client_limit,
+        .total = session_count(broker->sessions),
+        .own = session_count_of(broker->sessions, request->grant.instance) };
 }
 
 struct session *tenant_session(struct request *request)
 {
-    if (has_too_many_clients(request) && request_find_session(request) == NULL)
+    if (!sharing_admits(request->broker->view, clients_of(request), 1) &&
+        request_find_session(request) == NULL)
         return NULL;
     struct session *session = session_touch(
         request->broker->sessions, request->grant.instance, bytes_from_text(request->client_id));
@@ -168,10 +304,7 @@ void tenant_refuse_session(struct request *request)
 {
     char why[TENANT_TEXT_BYTES];
 
-    if (!has_too_many_clients(request)) {
-        request_refuse_with(request, CODE_TOO_MANY_REQUESTS, "too many clients on this node");
-        return;
-    }
-    explain(request, "client-limit", request->broker->config->client_limit, why);
-    request_refuse_with(request, CODE_TOO_MANY_REQUESTS, "too many clients: %s", why);
+    tenant_explain(request, CEILING_CLIENTS, "client-limit", clients_of(request), why);
+    request_refuse_with(request, CODE_TOO_MANY_REQUESTS, "too many clients%s: %s",
+        cluster_view_instance_count(request->broker->view) > 1 ? "" : " on this node", why);
 }

@@ -14,6 +14,7 @@
 #include "base/list.h"
 #include "base/sm.h"
 #include "base/text.h"
+#include "compute/broker/tenant.h"
 #include "compute/gateway/grpc/grpc_gateway.h"
 #include "compute/gateway/port_refuse.h"
 #include "compute/gateway/remoting/remoting.h"
@@ -338,9 +339,37 @@ static bool port_make_space(const struct env_address *peer, void *context)
 {
     struct port *port = (struct port *)context;
     const char *host = peer == NULL ? NULL : peer->host;
+    struct broker *broker = port->options.broker;
+    char text[CEILING_TEXT_BYTES];
 
-    return remoting_drop_idle(port->remoting, host) ||
-           grpc_gateway_drop_idle(port->options.grpc, host);
+    if (remoting_drop_idle(port->remoting, host, NULL) ||
+        grpc_gateway_drop_idle(port->options.grpc, host, NULL))
+        return true;
+    if (host == NULL) {
+        ceilings_hit(broker->ceilings, tenant_with_most_connections(broker), CEILING_PORT,
+            "too many connections");
+        return false;
+    }
+    /* An address without valid credentials is no application. The listener counts its refusal. */
+    const struct tenant *tenant = remoting_tenant_at(port->remoting, host);
+    if (tenant == NULL)
+        tenant = grpc_gateway_tenant_at(port->options.grpc, host);
+    (void)text_format(text, sizeof(text), "too many connections from %s", host);
+    if (tenant != NULL)
+        ceilings_hit(broker->ceilings, tenant->instance, CEILING_ADDRESS, text);
+    return false;
+}
+
+static bool port_close_connection(void *context, const struct tenant *tenant, bool is_forced)
+{
+    struct port *port = (struct port *)context;
+
+    if (port->remoting == NULL)
+        return false;
+    return is_forced ? remoting_evict(port->remoting, tenant) ||
+                           grpc_gateway_evict(port->options.grpc, tenant)
+                     : remoting_drop_idle(port->remoting, NULL, tenant) ||
+                           grpc_gateway_drop_idle(port->options.grpc, NULL, tenant);
 }
 
 enum status port_open(const struct port_options *given, const struct env_address *address,
@@ -367,6 +396,8 @@ enum status port_open(const struct port_options *given, const struct env_address
         return status;
     }
     port->remoting = remoting_create(broker, port->options.reach);
+    broker->close_connection = port_close_connection;
+    broker->port = port;
     *out = port;
     return STATUS_OK;
 }

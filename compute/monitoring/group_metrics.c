@@ -12,11 +12,13 @@
 #include "base/heap.h"
 #include "base/metrics.h"
 #include "base/text.h"
+#include "compute/quota/sharing.h"
 #include "compute/shard/shard_gauges.h"
 #include "compute/monitoring/sleep_gauges.h"
 
 #define POSITIONS_STEP 128u /* of one shard, between two looks at the work that is left */
-#define SESSIONS_UNIT  16u  /* so many are one unit of work */
+#define SMALL_BONUS    (UINT64_C(1) << 62) /* added to a lag, so that the row is shown */
+#define SESSIONS_UNIT  16u                 /* so many are one unit of work */
 
 enum group_figure {
 #define METRIC(kind, figure, name, help) figure,
@@ -46,14 +48,14 @@ struct group_row {
 struct group_metrics {
     const struct monitoring_sources *sources; /* borrowed */
     struct group_row *rows, *clients;
-    uint32_t position_count; /* of rows */
+    struct sharing positions; /* the rows that have one */
 
     bool is_scraping;
     struct sleep_gauges_shards shards;
     struct state_key at;    /* in the next of these shards */
     struct heap shown;      /* the rows with the most lag */
     struct group_row *next; /* in this stage */
-    uint32_t series_left;   /* in this family */
+    struct sharing series;  /* in this family */
 };
 
 static struct group_row *row_at(
@@ -76,6 +78,13 @@ static void row_drop(struct group_metrics *metrics, struct group_row **rows, str
     mem_free(metrics->sources->env->mem, row);
 }
 
+static struct instance_id instance_of(const struct group_metrics *metrics, struct row_key key)
+{
+    const struct view_group *group = cluster_view_group_by_id(metrics->sources->view, key.group);
+
+    return group != NULL ? group->instance : (struct instance_id){ key.instance };
+}
+
 static void visit_queue(
     struct group_id group, const struct group_queue *queue, uint64_t buried_count, void *context)
 {
@@ -89,7 +98,8 @@ static void visit_queue(
     }
     struct group_row *row =
         row_at(metrics, &metrics->rows, (struct row_key){ 0, queue->topic, group });
-    metrics->position_count += !row->has_position;
+    if (!row->has_position)
+        sharing_add(&metrics->positions, instance_of(metrics, row->key), 1);
     row->has_position = true;
     row->count += buried_count;
     group_queue_add(&row->sum, queue);
@@ -252,16 +262,21 @@ static bool add_clients(struct group_metrics *metrics, struct metrics_page *page
     return true;
 }
 
-/* Of rows with equal lag the earlier one stays, so the choice is the same from scrape to scrape. */
+/* An instance within its equal share keeps all rows. Of rows with equal lag the earlier one stays,
+ * so the choice is the same from scrape to scrape. */
 static bool choose_rows(struct group_metrics *metrics, struct metrics_page *page)
 {
+    uint64_t share =
+        GROUP_METRICS_ROWS_MAX / u64_max(cluster_view_instance_count(metrics->sources->view), 1);
     struct group_row *row;
 
     while ((row = row_next(metrics, page)) != NULL) {
         struct heap_node *least = heap_first(&metrics->shown);
         bool is_full = metrics->shown.count == GROUP_METRICS_ROWS_MAX;
 
-        row->shown.key = group_queue_lag(&row->sum);
+        row->shown.key = u64_min(group_queue_lag(&row->sum), SMALL_BONUS);
+        if (sharing_use(&metrics->positions, instance_of(metrics, row->key), 0).own <= share)
+            row->shown.key += SMALL_BONUS;
         if (!row->has_position || (is_full && row->shown.key <= least->key))
             continue;
         if (is_full)
@@ -306,9 +321,16 @@ static void end_scrape(
     }
     (void)text_format(labels, sizeof(labels), "limit=\"%u\"", GROUP_METRICS_ROWS_MAX);
     metrics_put(page, family, labels,
-        u32_max(metrics->position_count, GROUP_METRICS_ROWS_MAX) - GROUP_METRICS_ROWS_MAX);
-    metrics->position_count = 0;
+        u64_max(metrics->positions.total, GROUP_METRICS_ROWS_MAX) - GROUP_METRICS_ROWS_MAX);
+    memset(&metrics->positions, 0, sizeof(metrics->positions));
     metrics->is_scraping = false;
+}
+
+/* Returns false if the row's instance has its share of the series that were not chosen by lag. */
+static bool take_series(struct group_metrics *metrics, const struct group_row *row)
+{
+    return sharing_take(metrics->sources->view, &metrics->series, instance_of(metrics, row->key),
+        GROUP_METRICS_ROWS_MAX);
 }
 
 static void collect(const struct metrics_family *family, struct metrics_page *page)
@@ -325,17 +347,16 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
             return;
         *stage = STAGE_SERIES;
         metrics->next = is_of_clients ? metrics->clients : metrics->rows;
-        metrics->series_left = GROUP_METRICS_ROWS_MAX;
+        memset(&metrics->series, 0, sizeof(metrics->series));
     }
     if (figure == FIGURE_LEFT_OUT) {
         end_scrape(metrics, family, page);
         return;
     }
-    while (metrics->series_left > 0 && (row = row_next(metrics, page)) != NULL) {
-        if (!is_shown(row, figure) || !labels_of(metrics->sources, row->key, labels))
-            continue;
-        metrics_put(page, family, labels, figure_of(row, figure));
-        metrics->series_left--;
+    while ((row = row_next(metrics, page)) != NULL) {
+        if (is_shown(row, figure) && (heap_contains(&row->shown) || take_series(metrics, row)) &&
+            labels_of(metrics->sources, row->key, labels))
+            metrics_put(page, family, labels, figure_of(row, figure));
     }
 }
 

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "compute/monitoring/group_metrics.h"
 #include "compute/monitoring/sleep_gauges.h"
+#include "compute/quota/sharing.h"
 #include "compute/shard/shard_unread.h"
 #include "net/proto/events.h"
 
@@ -91,6 +92,21 @@ static bool is_alarm(const struct loss_alarm *alarm)
     return loss_is_expiring(alarm) || loss_is_recent(&alarm->row);
 }
 
+static struct instance_id instance_of(const struct losses *losses, const struct loss_alarm *alarm)
+{
+    const struct view_group *group =
+        cluster_view_group_by_id(losses->sources->view, alarm->row.group);
+
+    return group == NULL ? (struct instance_id){ 0 } : group->instance;
+}
+
+static bool has_space(const struct losses *losses, const struct sharing *listed,
+    const struct loss_alarm *alarm, uint64_t limit)
+{
+    return sharing_admits(
+        losses->sources->view, sharing_use(listed, instance_of(losses, alarm), limit), 1);
+}
+
 void losses_show(struct losses *losses, struct compute_metrics *metrics)
 {
     gather(losses);
@@ -109,14 +125,18 @@ static void on_request(struct rpc_request *request, void *context)
     struct mem *mem = losses->sources->env->mem;
     struct loss_alarm *alarms =
         (struct loss_alarm *)mem_alloc(mem, LOSS_ALARMS_MAX * sizeof(*alarms));
-    uint32_t count = 0;
+    struct sharing listed = { 0 };
 
     gather(losses);
-    for (uint32_t i = 0; i < losses->table.count && count < LOSS_ALARMS_MAX; i++) {
-        alarms[count] = alarm_of(losses, &losses->table.rows[i]);
-        count += is_alarm(&alarms[count]);
+    for (uint32_t i = 0; i < losses->table.count; i++) {
+        const struct loss_alarm alarm = alarm_of(losses, &losses->table.rows[i]);
+
+        if (!is_alarm(&alarm) || !has_space(losses, &listed, &alarm, LOSS_ALARMS_MAX))
+            continue;
+        alarms[listed.total] = alarm;
+        sharing_add(&listed, instance_of(losses, &alarm), 1);
     }
-    rpc_request_answer(request, STATUS_OK, bytes_make(alarms, count * sizeof(*alarms)));
+    rpc_request_answer(request, STATUS_OK, bytes_make(alarms, listed.total * sizeof(*alarms)));
     mem_free(mem, alarms);
 }
 
@@ -163,14 +183,15 @@ static uint32_t put_series(
 static void collect(const struct metrics_family *family, struct metrics_page *page)
 {
     const struct losses *losses = (const struct losses *)family->context;
-    uint32_t count = 0;
+    struct sharing series = { 0 };
 
     for (unsigned round = 0; round < 2; round++) {
-        for (uint32_t i = 0; i < losses->table.count && count < LOSSES_SERIES_MAX; i++) {
+        for (uint32_t i = 0; i < losses->table.count; i++) {
             const struct loss_alarm alarm = alarm_of(losses, &losses->table.rows[i]);
 
-            if (is_alarm(&alarm) == (round == 0))
-                count += put_series(family, page, &alarm);
+            if (is_alarm(&alarm) == (round == 0) &&
+                has_space(losses, &series, &alarm, LOSSES_SERIES_MAX))
+                sharing_add(&series, instance_of(losses, &alarm), put_series(family, page, &alarm));
         }
     }
 }

@@ -13,6 +13,7 @@
 #include "compute/monitoring/group_metrics.h"
 #include "compute/monitoring/mirror_lag.h"
 #include "compute/monitoring/sleep_gauges.h"
+#include "compute/quota/sharing.h"
 
 #define PERMISSION_READ       4u /* as RocketMQ counts */
 #define PERMISSION_READ_WRITE 6u
@@ -38,7 +39,8 @@ enum instance_figure {
 };
 
 struct topic_row {
-    uint64_t id; /* of a topic, or of an instance */
+    uint64_t id;              /* of a topic, or of an instance */
+    struct instance_id owner; /* of a topic; 0 in the row of an instance */
     uint64_t figures[ALL_FIGURES];
     UT_hash_handle hh;
 };
@@ -46,10 +48,19 @@ struct topic_row {
 struct topic_metrics {
     const struct monitoring_sources *sources; /* borrowed */
     struct topic_row *topics, *mirrors, *instances;
+    struct sharing topic_counts, mirror_counts;
     struct sleep_gauges_shards shards; /* of the scrape */
     const struct topic_row *next;      /* in the family that is being collected */
     uint32_t visit_count;              /* that are not counted as work yet */
 };
+
+/* Returns NULL for the rows of instances, each of which has one. */
+static struct sharing *counts_of(struct topic_metrics *metrics, struct topic_row **rows)
+{
+    return rows == &metrics->topics    ? &metrics->topic_counts
+           : rows == &metrics->mirrors ? &metrics->mirror_counts
+                                       : NULL;
+}
 
 /* NULL: there are too many. */
 static struct topic_row *row_at(struct topic_metrics *metrics, struct topic_row **rows, uint64_t id)
@@ -57,9 +68,18 @@ static struct topic_row *row_at(struct topic_metrics *metrics, struct topic_row 
     struct topic_row *row;
 
     HASH_FIND(hh, *rows, &id, sizeof(id), row);
-    if (row != NULL || HASH_COUNT(*rows) == TOPIC_METRICS_ROWS_MAX)
+    if (row != NULL)
         return row;
+    struct cluster_view *view = metrics->sources->view;
+    struct sharing *counts = counts_of(metrics, rows);
+    const struct view_topic *topic =
+        counts == NULL ? NULL : cluster_view_topic_by_id(view, (struct topic_id){ id });
+    const struct instance_id owner = topic == NULL ? (struct instance_id){ 0 } : topic->instance;
+
+    if (counts != NULL && !sharing_take(view, counts, owner, TOPIC_METRICS_ROWS_MAX))
+        return NULL;
     row = (struct topic_row *)mem_alloc(metrics->sources->env->mem, sizeof(*row));
+    row->owner = owner;
     row->id = id;
     HASH_ADD(hh, *rows, id, sizeof(id), row);
     return row;
@@ -67,6 +87,8 @@ static struct topic_row *row_at(struct topic_metrics *metrics, struct topic_row 
 
 static void row_drop(struct topic_metrics *metrics, struct topic_row **rows, struct topic_row *row)
 {
+    if (counts_of(metrics, rows) != NULL)
+        sharing_remove(counts_of(metrics, rows), row->owner, 1);
     HASH_DELETE(hh, *rows, row);
     mem_free(metrics->sources->env->mem, row);
 }

@@ -3,7 +3,6 @@
 
 #define WEIGHT_MS         200u
 #define QUOTAS_SINCE      7u /* the format from which a leader takes reports */
-#define TENANT_QUOTAS_MAX (QUOTA_CLAIMS_MAX / 4)
 
 /* ---- tenants and their seconds --------------------------------------------------------------- */
 
@@ -125,8 +124,11 @@ static struct admission_quota *quota_find(struct admission *admission,
 
     HASH_FIND(hh, admission->quotas, &key, sizeof(key), quota);
     if (quota == NULL) {
-        if (HASH_COUNT(admission->quotas) == QUOTA_CLAIMS_MAX ||
-            tenant->quota_count == TENANT_QUOTAS_MAX)
+        const struct fair_use use = { .limit = QUOTA_CLAIMS_MAX,
+            .total = HASH_COUNT(admission->quotas),
+            .own = tenant->quota_count };
+
+        if (!fair_share_admits(use, 1))
             return NULL;
         quota = (struct admission_quota *)mem_alloc(admission->env->mem, sizeof(*quota));
         throttle_init(&quota->throttle, key, admission_now_ms(admission));

@@ -6,6 +6,8 @@
 #pragma once
 
 #include "compute/ownership.h"
+#include "compute/quota/ceilings.h"
+#include "compute/quota/output.h"
 
 /* A send waits so long for a share at most. Without a fault it is a few reports. */
 #define ADMISSION_HOLD_MS 1000u
@@ -20,6 +22,8 @@ struct admission_options {
     struct meta_client *meta;
     struct cluster_view *view;
     struct ownership *ownership;
+    struct ceilings *ceilings;
+    struct output *output;
 };
 
 struct admission *admission_create(const struct admission_options *options);
@@ -40,7 +44,7 @@ MUST_USE bool admission_send(
  * topic. Its done runs in a later turn, with OK or with a refusal as above. */
 void admission_reply(struct admission *admission, struct instance_id instance,
     struct shard_send *op, uint64_t deadline_ns);
-/* Gives a receive or a pull its allowance. */
+/* Gives a receive or a pull its allowance. What it takes counts as output until it ends. */
 void admission_receive(struct admission *admission, struct shard_id id, struct shard_op *op);
 /* Charges a message that a search gives out, as a pull's. False: it does not fit now. */
 MUST_USE bool admission_found(struct admission *admission, struct instance_id instance,

@@ -3,6 +3,8 @@
 #include "compute/broker/backoff.h"
 #include "compute/quota/admission_private.h"
 
+#define MESSAGE_EXTRA_BYTES 256u /* an estimate of what an answer adds to a body */
+
 static void receive_count_throttled(
     struct admission *admission, struct admission_quota *quota, uint32_t units)
 {
@@ -93,6 +95,8 @@ static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
     uint32_t units = units_of(&tenant->capacity, type, body_bytes);
     if (!admission_find_quotas(admission, tenant, cap, allowance->group_tps, quotas)) {
         op->refusal = (struct quota_refusal){ .kind = QUOTA_GROUP_RECEIVE, .retry_ms = WINDOW_MS };
+        ceilings_hit(admission->options.ceilings, tenant->id, CEILING_BUSY,
+            "receives wait, because too many of the instance's caps are in use at this node");
         return false;
     }
     if ((quotas[0] != NULL || quotas[1] != NULL) && !receive_pass(admission, op, quotas, units))
@@ -100,6 +104,37 @@ static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
     count(&admission_tenant_second(admission, tenant)->received, units);
     admission->options.metrics->received_units += units;
     return true;
+}
+
+/* An answer that has begun is only cut short, which is no ceiling. */
+static bool receive_take_output(struct shard_op *op, uint8_t type, size_t body_bytes)
+{
+    struct shard_allowance *allowance = &op->allowance;
+    const struct admission_options *options = &((struct admission *)allowance->context)->options;
+    uint64_t size_bytes = body_bytes + MESSAGE_EXTRA_BYTES;
+
+    if (!output_admits(options->output, allowance->instance, size_bytes)) {
+        op->refusal = output_refusal();
+        if (allowance->taken_bytes == 0)
+            ceilings_hit(options->ceilings, allowance->instance, CEILING_OUTPUT, NULL);
+        return false;
+    }
+    if (!receive_take(op, type, body_bytes))
+        return false;
+    allowance->taken_bytes += size_bytes;
+    sharing_add(&options->output->bytes, allowance->instance, size_bytes);
+    return true;
+}
+
+static void receive_on_done(struct shard_op *op)
+{
+    struct shard_allowance *allowance = &op->allowance;
+    struct output *output = ((struct admission *)allowance->context)->options.output;
+
+    sharing_remove(&output->bytes, allowance->instance, allowance->taken_bytes);
+    allowance->taken_bytes = 0;
+    op->done = allowance->done;
+    op->done(op);
 }
 
 static const struct view_group *receive_group(struct admission *admission, struct shard_op *op)
@@ -117,12 +152,14 @@ void admission_receive(struct admission *admission, struct shard_id id, struct s
 {
     const struct view_group *group = receive_group(admission, op);
 
-    op->allowance = (struct shard_allowance){ .take = receive_take,
+    op->allowance = (struct shard_allowance){ .take = receive_take_output,
         .context = admission,
+        .done = op->done,
         .instance = group != NULL ? group->instance : admission_instance_of(admission, id),
         .group = group != NULL ? group->id : (struct group_id){ 0 },
         .group_tps = group != NULL ? group->max_receive_tps : 0,
         .is_paused = group != NULL && group->is_paused };
+    op->done = receive_on_done;
 }
 
 bool admission_found(struct admission *admission, struct instance_id instance,

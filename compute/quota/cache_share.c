@@ -1,6 +1,8 @@
 /* See cache_share.h. */
 #include "compute/quota/cache_share.h"
 
+#define SMALL_PARTS 256u /* far above the limit, an instance's allowance is one such part of it */
+
 void cache_share_add(struct cache_share *share, struct instance_id instance)
 {
     share->shard_counts[instance.value % COMPUTE_TENANT_SLOTS]++;
@@ -59,6 +61,7 @@ void cache_share_add_state(struct state_share *share, struct instance_id instanc
     share->instance_count += *used == 0 && bytes > 0;
     *used += bytes;
     share->total_bytes += bytes;
+    share->largest_bytes = u64_max(share->largest_bytes, *used);
 }
 
 enum shard_restriction cache_share_restriction(const struct state_share *share, uint64_t node_bytes,
@@ -66,10 +69,19 @@ enum shard_restriction cache_share_restriction(const struct state_share *share, 
 {
     uint64_t used = share->instance_bytes[cache_share_state_slot(share, instance)];
     uint64_t left = node_bytes - u64_min(node_bytes, share->total_bytes - used);
-    uint64_t sixteenth = u64_max(node_bytes / u32_max(share->instance_count, 1), left) / 16;
+    uint64_t parts = u32_max(share->instance_count, 1);
+    /* Instances keep their memory when others come, so equal shares alone do not bound the sum.
+     * What one instance has beyond the whole limit is not held against the others. */
+    uint64_t excess = share->largest_bytes - u64_min(share->largest_bytes, node_bytes);
+
+    if (share->total_bytes - excess > node_bytes + node_bytes / 2)
+        parts = u64_max(parts, SMALL_PARTS);
+    uint64_t sixteenth = u64_max(node_bytes / parts, left) / 16;
 
     if (used > (before == SHARD_NO_GROWTH ? 14 : 16) * sixteenth)
         return SHARD_NO_GROWTH;
+    if (used > (before >= SHARD_FEW_RETRIES ? 11 : 12) * sixteenth)
+        return SHARD_FEW_RETRIES;
     return used > (before == SHARD_UNRESTRICTED ? 8 : 7) * sixteenth ? SHARD_FEW_UNACKED
                                                                      : SHARD_UNRESTRICTED;
 }

@@ -22,7 +22,7 @@ uint64_t cache_share_of_shard(const struct cache_share *share, struct instance_i
 struct state_share {
     uint64_t instances[COMPUTE_TENANT_SLOTS]; /* ids; 0: the slot is free */
     uint64_t instance_bytes[COMPUTE_TENANT_SLOTS];
-    uint64_t total_bytes;
+    uint64_t total_bytes, largest_bytes;
     uint32_t instance_count;
 };
 

@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/metrics.h"
 #include "base/text.h"
+#include "compute/quota/sharing.h"
 #include "net/proto/networks.h"
 #include "net/proto/topic_rates.h"
 #include "compute/shard/shard_meter.h"
@@ -22,6 +23,8 @@
 #define RATES_BYTES_MAX (TOPIC_RATES_HEAD_BYTES + TOPIC_RATES_MAX * TOPIC_RATE_BYTES)
 #define RATES_CALL_NS   UINT64_C(1000000000)
 
+#define IDLE_MS_MAX     (UINT64_C(49) * 3600000) /* longer than any window of rates */
+
 #define GROUP_OF_SENDS UINT64_MAX
 
 enum traffic_figure { MESSAGES_IN, BYTES_IN, MESSAGES_OUT, BYTES_OUT };
@@ -32,6 +35,8 @@ struct traffic_key {
 
 struct traffic_row {
     struct traffic_key key;
+    struct instance_id instance;
+    uint64_t used_ms; /* the end of the last period with traffic */
     uint64_t message_count, body_bytes;
     /* For the next report of rates. Deliveries are counted in the first of `recent`. */
     uint64_t reported_bytes;
@@ -53,6 +58,9 @@ struct metering {
     struct networks internal;
     enum status networks_status;
     struct traffic_row *traffic;
+    struct sharing row_counts;
+    uint64_t uncounted_count; /* of messages that found no row */
+    bool is_crowded;          /* in this period, a row was refused */
     struct traffic_row *scraped; /* the next row of the family that is being collected */
     struct outbound *outbound; /* by instance */
     uint64_t term;             /* of the leader that was told last */
@@ -75,18 +83,37 @@ static unsigned key_hash(struct traffic_key key)
     return (unsigned)((key.topic * 0x9e3779b97f4a7c15u + key.group * 0xc2b2ae3d27d4eb4fu) >> 32);
 }
 
+/* Growth depends on a topic's sends, so their row comes before those of its groups. */
+static struct traffic_row *row_create(struct metering *metering, struct traffic_key key)
+{
+    struct cluster_view *view = metering->options.view;
+    const struct view_topic *topic = cluster_view_topic_by_id(view, (struct topic_id){ key.topic });
+    const struct instance_id instance = topic == NULL ? (struct instance_id){ 0 } : topic->instance;
+    const struct fair_use use = sharing_use(&metering->row_counts, instance, TRAFFIC_ROWS_MAX);
+
+    if (!sharing_admits(view, use, 1) &&
+        !(key.group == GROUP_OF_SENDS && fair_share_admits_urgent(use))) {
+        metering->is_crowded = true;
+        return NULL;
+    }
+    struct traffic_row *row =
+        (struct traffic_row *)mem_alloc(metering->options.env->mem, sizeof(*row));
+    row->key = key;
+    row->instance = instance;
+    sharing_add(&metering->row_counts, instance, 1);
+    HASH_ADD_BYHASHVALUE(hh, metering->traffic, key, sizeof(key), key_hash(key), row);
+    return row;
+}
+
 static void count_at(struct metering *metering, struct traffic_key key, enum topic_rate_kind kind,
     const struct record_message *messages, uint32_t count)
 {
     struct traffic_row *row = NULL;
 
     HASH_FIND_BYHASHVALUE(hh, metering->traffic, &key, sizeof(key), key_hash(key), row);
-    if (row == NULL) {
-        if (HASH_COUNT(metering->traffic) >= TRAFFIC_ROWS_MAX)
-            return;
-        row = (struct traffic_row *)mem_alloc(metering->options.env->mem, sizeof(*row));
-        row->key = key;
-        HASH_ADD_BYHASHVALUE(hh, metering->traffic, key, sizeof(key), key_hash(key), row);
+    if (row == NULL && (row = row_create(metering, key)) == NULL) {
+        metering->uncounted_count += count;
+        return;
     }
     row->message_count += count;
     row->recent[kind].count += count;
@@ -120,6 +147,11 @@ void metering_received(struct metering *metering, struct topic_id topic, struct 
 {
     count_at(metering, (struct traffic_key){ topic.value, group.value }, TOPIC_RATE_FREE, messages,
         count);
+}
+
+uint64_t metering_uncounted(const struct metering *metering)
+{
+    return metering->uncounted_count;
 }
 
 void metering_each_counter(struct metering *metering,
@@ -188,6 +220,7 @@ static void row_drop(struct metering *metering, struct traffic_row *row)
 {
     if (metering->scraped == row)
         metering->scraped = (struct traffic_row *)row->hh.next;
+    sharing_remove(&metering->row_counts, row->instance, 1);
     HASH_DEL(metering->traffic, row);
     mem_free(metering->options.env->mem, row);
 }
@@ -302,12 +335,27 @@ static bool is_deleted(const struct metering *metering, struct traffic_key key)
                cluster_view_group_by_id(view, (struct group_id){ key.group }) == NULL);
 }
 
+/* When a row was refused, instances give up idle rows until they hold half of their share. The
+ * oldest go first. A row that comes back begins at 0, like a counter after a restart. */
+static bool is_dispensable(
+    const struct metering *metering, const struct traffic_row *row, uint64_t now_ms)
+{
+    if (now_ms > row->used_ms + IDLE_MS_MAX)
+        return true;
+    if (!metering->is_crowded)
+        return false;
+    const struct fair_use use =
+        sharing_use(&metering->row_counts, row->instance, TRAFFIC_ROWS_MAX / 2);
+    return is_deleted(metering, row->key) ||
+           (row->used_ms != now_ms && !sharing_admits(metering->options.view, use, 1) &&
+               use.own * cluster_view_instance_count(metering->options.view) > use.limit / 2);
+}
+
 /* A full table is also cleaned here, because a node may never be scraped. */
 static void on_rates_timer(struct env_timer *timer)
 {
     struct metering *metering = CONTAINER_OF(timer, struct metering, rates_timer);
     uint64_t now_ms = env_now_ms(metering->options.env);
-    bool is_full = HASH_COUNT(metering->traffic) >= TRAFFIC_ROWS_MAX;
     struct traffic_row *row, *next;
 
     env_timer_after_ms(metering->options.env, timer, TOPIC_RATES_PERIOD_MS, on_rates_timer);
@@ -316,11 +364,14 @@ static void on_rates_timer(struct env_timer *timer)
     metering->rates_ms = now_ms;
     HASH_ITER(hh, metering->traffic, row, next)
     {
+        if (recent_count(row) > 0 || row->used_ms == 0)
+            row->used_ms = now_ms;
         memset(row->recent, 0, sizeof(row->recent));
         row->reported_bytes = row->body_bytes;
-        if (is_full && is_deleted(metering, row->key))
+        if (is_dispensable(metering, row, now_ms))
             row_drop(metering, row);
     }
+    metering->is_crowded = false;
 }
 
 /* ---- for the bill ---------------------------------------------------------------------------- */

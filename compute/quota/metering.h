@@ -8,7 +8,7 @@
 #include "compute/broker/clients/session.h"
 #include "compute/ownership.h"
 
-/* Topics, and pairs of topic and group; further ones are not counted. */
+/* Topics, and pairs of topic and group. Instances share them, and idle ones make space. */
 #define TRAFFIC_ROWS_MAX 16384u
 
 struct grpc_call;
@@ -47,6 +47,8 @@ struct metering_counter {
 };
 void metering_each_counter(struct metering *metering,
     void (*visit)(const struct metering_counter *counter, void *context), void *context);
+/* Returns the number of messages that no counter has, because the table was full. */
+uint64_t metering_uncounted(const struct metering *metering);
 /* Messages so far, of the instance's topics and groups that are there. */
 struct metering_totals {
     uint64_t sent_count, received_count;

@@ -20,7 +20,7 @@
 #define FIELDS_BYTES(type) (sizeof(struct type) - sizeof(struct shard_op))
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "fields travel as they are in memory");
-static_assert(sizeof(struct shard_op) == 168, "a new field has to travel");
+static_assert(sizeof(struct shard_op) == 184, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_send) == 312, "a new field has to travel");
 static_assert(
     FIELDS_BYTES(shard_receive) == 184 + sizeof(struct filter), "a new field has to travel");

@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/compute_tenants.h"
+#include "compute/quota/sharing.h"
 #include "compute/router/forward_codec.h"
 #include "net/rpc/rpc_server.h"
 
@@ -23,7 +23,8 @@ struct forward_op {
     struct forward_service *service;
     struct rpc_request *request;
     struct router_request route;
-    uint32_t *interest_count; /* of its instance, where it may park and so counts */
+    struct instance_id parker; /* its instance, if it may park and so counts */
+    bool is_counted;
     bool may_not_park;        /* a pull that wanted to, when too many were parked */
     struct arena arena;
     union {
@@ -38,8 +39,7 @@ struct forward_service {
     struct env *env;
     struct rpc_server *server; /* NULL: closed */
     struct forward_op *ops;
-    uint32_t interest_count; /* of ops */
-    uint32_t tenant_interest_counts[COMPUTE_TENANT_SLOTS];
+    struct sharing interests; /* the ops that may park */
     bool is_closing;
     void (*closed)(void *context);
     void *context;
@@ -51,10 +51,8 @@ static void op_answer(struct forward_op *op, enum status status, struct bytes pa
 {
     struct forward_service *service = op->service;
 
-    if (op->interest_count != NULL) {
-        service->interest_count--;
-        --*op->interest_count;
-    }
+    if (op->is_counted)
+        sharing_remove(&service->interests, op->parker, 1);
     rpc_request_answer(op->request, status, payload);
     DL_DELETE(service->ops, op);
     arena_deinit(&op->arena);
@@ -183,24 +181,15 @@ static void service_on_report(struct rpc_request *request, void *context)
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
 }
 
-/* As at the public port, an instance gets half while there are others. */
 static enum status op_count_interest(struct forward_op *op)
 {
     struct forward_service *service = op->service;
-    const struct view_shard *row = cluster_view_shard(service->options.view, op->route.shard);
-    uint32_t *count =
-        &service
-             ->tenant_interest_counts[row == NULL ? 0
-                                                  : row->row.instance.value % COMPUTE_TENANT_SLOTS];
+    struct cluster_view *view = service->options.view;
+    const struct view_shard *row = cluster_view_shard(view, op->route.shard);
 
-    if (service->interest_count >= FORWARD_INTERESTS_MAX ||
-        (*count >= FORWARD_INTERESTS_MAX / 2 &&
-            cluster_view_instance_count(service->options.view) > 1))
-        return STATUS_OVERLOAD;
-    op->interest_count = count;
-    service->interest_count++;
-    ++*count;
-    return STATUS_OK;
+    op->parker = row == NULL ? (struct instance_id){ 0 } : row->row.instance;
+    op->is_counted = sharing_take(view, &service->interests, op->parker, FORWARD_INTERESTS_MAX);
+    return op->is_counted ? STATUS_OK : STATUS_OVERLOAD;
 }
 
 static void service_on_request(struct rpc_request *request, void *context)

@@ -30,6 +30,7 @@
 
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
 #define PULLS_MAX               65536u     /* that are parked, per shard */
+#define MEASURE_LOOKS 2048u /* at queues and positions, in one turn of the loop */
 #define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
 
 struct shard_id shard_id_of(const struct shard *shard)
@@ -54,9 +55,19 @@ void shard_cache(struct shard *shard, uint64_t bytes_max)
     shard->log.options.ring_bytes_max = shard_life_ring_bytes(shard);
 }
 
+static void on_measure(struct env_timer *timer)
+{
+    (void)shard_state_bytes(CONTAINER_OF(timer, struct shard, measure));
+}
+
+/* A large state is measured in steps, because other instances' requests wait meanwhile. */
 uint64_t shard_state_bytes(struct shard *shard)
 {
-    return shard_state_memory(&shard->core.state);
+    struct shard_state *state = &shard->core.state;
+
+    if (!shard_state_measure(state, MEASURE_LOOKS) && !shard->is_closing)
+        env_timer_after_ms(shard->env, &shard->measure, 0, on_measure);
+    return state->memory_bytes;
 }
 
 void shard_restrict(struct shard *shard, enum shard_restriction restriction)

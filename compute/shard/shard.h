@@ -25,6 +25,7 @@ struct shard_options {
     struct env *env;
     struct shard_id id;
     uint32_t number; /* in its instance */
+    struct instance_id instance;
     struct owner_id owner;
     const char *owner_name; /* the node's, for the log; borrowed; NULL: none */
     uint8_t replica_count;  /* RF and ack quorum of the instance */

@@ -387,6 +387,8 @@ static void shard_destroy(struct shard *shard)
 
     env_timer_stop(env, &shard->expiry);
     env_timer_stop(env, &shard->rest);
+    env_timer_stop(env, &shard->measure);
+    env_timer_stop(env, &shard->unread.yield);
     env_timer_stop(env, &shard->linger);
     env_timer_stop(env, &shard->close_timer);
     core_interest_forget(&shard->core);

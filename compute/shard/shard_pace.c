@@ -26,12 +26,27 @@ bool shard_pace_is_sending(const struct shard *shard)
     return shard->options.pace != NULL && is_sending(shard->options.pace, shard->env);
 }
 
+bool shard_pace_has_neighbour(const struct shard *shard)
+{
+    const struct shard_pace *pace = shard->options.pace;
+
+    if (pace == NULL || pace->sent_ns == 0)
+        return false;
+    bool is_own = pace->sender.value == shard->options.instance.value;
+    uint64_t until_ns = is_own ? pace->before_ns : pace->sending_ns;
+    return until_ns != 0 && env_turn_ns(shard->env) < until_ns + PACE_STALL_NS;
+}
+
 void shard_pace_sent(struct shard *shard, uint32_t message_count)
 {
     struct shard_pace *pace = shard->options.pace;
 
     if (pace == NULL)
         return;
+    if (pace->sender.value != shard->options.instance.value) {
+        pace->sender = shard->options.instance;
+        pace->before_ns = pace->sending_ns;
+    }
     pace->sent_ns = env_turn_ns(shard->env);
     pace->sending_ns = u64_min(
         u64_max(pace->sending_ns, pace->sent_ns) + PACE_SENDING_NS, pace->sent_ns + PACE_STALL_NS);

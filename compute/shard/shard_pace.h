@@ -17,6 +17,7 @@
 #pragma once
 
 #include "base/env.h"
+#include "net/proto/ids.h"
 
 /* Beyond it the oldest leaves at once. */
 #define SHARD_PACE_WAITERS_MAX 100u
@@ -39,10 +40,12 @@ struct shard_pace {
     struct shard_waiter *waiters; /* durable, oldest first */
     struct env_timer timer;       /* runs while there are some */
     uint32_t waiting_count;
-    uint64_t sent_ns;    /* the last send; 0: none */
-    uint64_t sending_ns; /* until then sends keep coming */
-    uint64_t sent_count; /* messages, since its last turn */
-    uint64_t turn_ns;    /* that turn */
-    int32_t credit;      /* thousandths of a message, earned by time */
+    uint64_t sent_ns;          /* the last send; 0: none */
+    uint64_t sending_ns;       /* until then sends keep coming */
+    struct instance_id sender; /* of the last send */
+    uint64_t before_ns;        /* `sending_ns` when that instance followed another one */
+    uint64_t sent_count;       /* messages, since its last turn */
+    uint64_t turn_ns;          /* that turn */
+    int32_t credit;            /* thousandths of a message, earned by time */
     struct shard_pace_group groups[SHARD_PACE_GROUPS];
 };

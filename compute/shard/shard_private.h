@@ -75,11 +75,12 @@ struct shard {
     uint32_t hint_rounds; /* the open block is kept open for who was told of it */
     struct env_timer expiry;
     uint64_t expiry_at_ms;
-    uint64_t swept_waiting;  /* 1 + log.durable at the last sweep of filters; 0: no block waited */
-    struct env_timer rest;   /* of shard_filter.c */
-    bool is_lite_due;        /* the sweep goes on when a block is durable */
-    uint64_t given_back_end; /* log position behind the delivery of a receive that was cancelled */
-    uint64_t given_back_ns;  /* when it was */
+    uint64_t swept_waiting;   /* 1 + log.durable at the last sweep of filters; 0: no block waited */
+    struct env_timer rest;    /* of shard_filter.c */
+    struct env_timer measure; /* see shard_state_bytes() */
+    bool is_lite_due;         /* the sweep goes on when a block is durable */
+    uint64_t given_back_end;  /* log position behind the delivery of a receive that was cancelled */
+    uint64_t given_back_ns;   /* when it was */
 
     struct shard_timers timers;
     struct shard_summary summary;
@@ -241,7 +242,8 @@ bool shard_pace_is_patient(const struct shard *shard); /* that block may wait fo
 void shard_pace_closed(struct shard *shard);           /* it has closed */
 /* A receive or a pull that is durable. True: it is told later. */
 bool shard_pace_holds(struct shard_op *op);
-bool shard_pace_is_sending(const struct shard *shard); /* sends keep coming to its node */
+bool shard_pace_is_sending(const struct shard *shard);    /* sends keep coming to its node */
+bool shard_pace_has_neighbour(const struct shard *shard); /* those of another instance do */
 /* How much the load that begins now may bring, packed. */
 uint32_t shard_pace_load_bytes(struct shard *shard);
 /* True: no load begins for it now. NULL: for a block that a receive passed over. */

@@ -10,6 +10,7 @@
 #define FIRE_BYTES   MIB(1) /* the window of due messages: consumers wait for these */
 #define STEPS_MAX    64u    /* in a turn */
 #define MESSAGES_MAX 2048u  /* read or written in a turn; the last block may add its own */
+#define GENTLE_PARTS 16u    /* of those amounts, while another instance sends at this node */
 #define LOOK_MS      1000u  /* cluster time may leap */
 #define WAKE_MS      500u   /* between two looks at dormant timers */
 
@@ -43,7 +44,8 @@ static enum status lane_load(struct shard *shard, struct shard_timer_lane *lane,
 static bool lane_run(struct shard *shard, struct shard_timer_lane *lane, struct lane_work work)
 {
     struct shard_core *core = &shard->core;
-    uint64_t work_end = core->due.work_count + MESSAGES_MAX;
+    uint32_t parts = shard_pace_has_neighbour(shard) ? GENTLE_PARTS : 1;
+    uint64_t work_end = core->due.work_count + MESSAGES_MAX / parts;
 
     if (lane->is_yielding)
         return false;
@@ -53,7 +55,7 @@ static bool lane_run(struct shard *shard, struct shard_timer_lane *lane, struct 
         uint64_t before_bytes = core->state.raw_bytes;
         struct timer_want want;
 
-        if (lane->written_bytes >= work.window_bytes ||
+        if (lane->written_bytes >= work.window_bytes / parts ||
             shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
             return false;
         enum status status = work.step(core, &want);

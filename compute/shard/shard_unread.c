@@ -42,6 +42,15 @@ static void pass_end(struct shard *shard)
     shard_load_release(&unread->load);
 }
 
+static void on_yielded(struct env_timer *timer)
+{
+    struct shard *shard = CONTAINER_OF(timer, struct shard, unread.yield);
+
+    shard->unread.is_yielding = false;
+    if (!shard->is_closing)
+        shard_turn_later(shard);
+}
+
 void shard_unread_turn(struct shard *shard)
 {
     struct shard_unread *unread = &shard->unread;
@@ -49,13 +58,17 @@ void shard_unread_turn(struct shard *shard)
     uint64_t before_bytes = core->state.raw_bytes;
 
     /* A turn follows when the load ends, or when a block becomes durable. */
-    if (!shard_load_is_idle(&unread->load) ||
+    if (unread->is_yielding || !shard_load_is_idle(&unread->load) ||
         shard_core_is_overloaded(core, BLOCK_RAW_BYTES_MAX, false))
         return;
     shard_look_at_time(shard);
     core->stall.is_skipping = true; /* retention must not wait for a bucket that is away */
     enum status status = core_unread_step(core, &unread->pass, &unread->wait);
     core->stall.is_skipping = false;
+    /* A deferred turn would come before the loop looks at its sockets. */
+    unread->is_yielding = status != STATUS_OK && unread->wait.load_position == SHARD_NO_POSITION;
+    if (unread->is_yielding)
+        env_timer_after_ms(shard->env, &unread->yield, 0, on_yielded);
     if (status != STATUS_OK || core->state.raw_bytes != before_bytes)
         shard_turn_later(shard);
     if (status == STATUS_OK)

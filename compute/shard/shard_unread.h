@@ -7,7 +7,9 @@
 
 /* Zeroed. */
 struct shard_unread {
-    bool is_running; /* shard_unread_turn() has work */
+    bool is_running;  /* shard_unread_turn() has work */
+    bool is_yielding; /* until `yield` fires */
+    struct env_timer yield;
 
     /* private */
     struct loss_table rows; /* of the last complete pass */

@@ -375,6 +375,10 @@ static void do_receive(struct shard *shard, struct shard_receive *op, bool is_ca
     memset(found, 0xEE, sizeof(found)); /* they are valid until done returns */
 }
 
+void shard_each_blocked(UNUSED struct shard *shard, UNUSED blocked_visit visit, UNUSED void *context)
+{
+}
+
 static struct fake_delivery *delivery_find(struct shard *shard, struct topic_id topic,
     uint32_t queue, uint64_t offset, struct group_id group)
 {

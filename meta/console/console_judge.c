@@ -181,6 +181,28 @@ static MUST_USE enum status judge_nodes(struct judge *judge)
 
 /* ---- instances, shards and segments ---------------------------------------------------------- */
 
+/* A mark has no name in it, so a user learns nothing about another instance. */
+static void judge_ceilings(struct judge *judge, const struct meta_instance *instance)
+{
+    bool is_told[2] = { false, false };
+
+    for (uint32_t i = 0; i < judge->known.node_count; i++) {
+        for (uint32_t k = 0; k < judge->nodes[i].mark_count; k++) {
+            const struct ceiling_mark *mark = &judge->nodes[i].marks[k];
+            const struct ceiling_words *words = ceiling_words(mark->ceiling);
+
+            if (mark->instance.value != instance->id.value || is_told[mark->is_starving])
+                continue;
+            is_told[mark->is_starving] = true;
+            add(judge, mark->is_starving ? HEALTH_STARVED : HEALTH_REFUSED, ABOUT(INSTANCE),
+                instance->name, "%s of instance %.*s %s, because %s. %s",
+                mark->is_starving ? "A group" : "Requests", TEXT(instance->name),
+                mark->is_starving ? "gets no new messages" : "are refused or held back",
+                words->cause, words->remedy);
+        }
+    }
+}
+
 static bool instance_visit(void *context, const struct meta_row *row)
 {
     struct judge *judge = (struct judge *)context;
@@ -194,6 +216,7 @@ static bool instance_visit(void *context, const struct meta_row *row)
         add(judge, HEALTH_INSTANCE_FULL, ABOUT(INSTANCE), instance->name,
             "Sends fail for instance %.*s: it stores more than its limit.%s", TEXT(instance->name),
             instance->is_reserve_used ? " Retries and dead letters fail too." : "");
+    judge_ceilings(judge, instance);
     return true;
 }
 

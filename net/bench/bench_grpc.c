@@ -162,7 +162,7 @@ static void echo(struct grpc_call *call, struct bytes message, UNUSED void *cont
 }
 
 static const struct grpc_method methods[] = {
-    { "/apache.rocketmq.v2.MessagingService/SendMessage", GRPC_UNARY, echo, NULL, NULL, NULL },
+    { "/apache.rocketmq.v2.MessagingService/SendMessage", GRPC_UNARY, echo, NULL, NULL, NULL, false },
 };
 
 static void port_on_data(UNUSED struct conn *conn, UNUSED struct bytes data, UNUSED void *context)

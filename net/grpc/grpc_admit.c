@@ -9,8 +9,8 @@
  *
  * Of all connections: what counts is what is really here.
  *  - Requests that are not whole yet (headers and the part of the message that came): they stand in
- *    one list, oldest first, and above a quarter of the budget the oldest are refused. A small
- *    request is whole with the bytes that began it.
+ *    one list, oldest first. Above a quarter of the budget, the read group that holds most loses
+ *    its oldest. A small request is whole with the bytes that began it.
  *  - Requests that handlers have: above the budget the next one is refused.
  *  - Answers that are not taken cost their connection, not the call: see grpc_server.c. */
 #include "base/list.h"
@@ -219,7 +219,8 @@ static void unfinished_unlink(struct grpc_call_state *state)
     if (!state->is_unfinished)
         return;
     state->is_unfinished = false;
-    server->unfinished_bytes -= state->counted_bytes;
+    fair_ledger_remove(
+        &server->unfinished_bytes, server->mem, state->counted_group, state->counted_bytes);
     state->counted_bytes = 0;
     DL_DELETE2(server->unfinished, state, unfinished_prev, unfinished_next);
 }
@@ -247,14 +248,24 @@ void grpc_admit_count(struct grpc_call_state *state)
     }
     if (!state->is_unfinished) {
         state->is_unfinished = true;
+        state->counted_group = state->call.session->read_group;
         DL_APPEND2(server->unfinished, state, unfinished_prev, unfinished_next);
     }
-    server->unfinished_bytes += size_bytes - state->counted_bytes;
+    struct fair_ledger *ledger = &server->unfinished_bytes;
+    if (size_bytes > state->counted_bytes)
+        fair_ledger_add(
+            ledger, server->mem, state->counted_group, size_bytes - state->counted_bytes);
+    else
+        fair_ledger_remove(
+            ledger, server->mem, state->counted_group, state->counted_bytes - size_bytes);
     state->counted_bytes = size_bytes;
-    while (server->unfinished_bytes > server->options.bytes_max / UNFINISHED_SHARE) {
+    while (ledger->total > server->options.bytes_max / UNFINISHED_SHARE) {
+        uint64_t largest = fair_ledger_largest(ledger)->tenant;
         struct grpc_call_state *oldest = server->unfinished;
 
-        grpc_session_shed(oldest->call.session, "an unfinished request", server->unfinished_bytes);
+        while (oldest->counted_group != largest)
+            oldest = oldest->unfinished_next;
+        grpc_session_shed(oldest->call.session, "an unfinished request", ledger->total);
         unfinished_unlink(oldest);
         grpc_call_fail(oldest, GRPC_RESOURCE_EXHAUSTED,
             "this node holds too many unfinished requests: retry the request");

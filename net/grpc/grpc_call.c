@@ -502,6 +502,10 @@ static const struct grpc_method *request_check(
                !bytes_equal_text(request->encoding, "identity")) {
         answer_status(session->h2, stream, true, GRPC_UNIMPLEMENTED,
             "grpc-encoding: only identity and gzip are supported", &accepted);
+    } else if (!method->is_urgent && grpc_session_is_congested(session)) {
+        grpc_session_shed(session, "a request of a slow reader", session->backlog_bytes);
+        answer_status(session->h2, stream, true, GRPC_RESOURCE_EXHAUSTED,
+            "this connection has too many unread answers: retry later", NULL);
     } else {
         return method;
     }
@@ -671,6 +675,7 @@ void *grpc_call_connection_context(const struct grpc_call *call)
 
 void grpc_call_read_group(struct grpc_call *call, uint64_t group)
 {
+    call->session->read_group = group;
     if (call->session->conn != NULL)
         conn_read_group(call->session->conn, group);
 }

@@ -4,6 +4,7 @@
  * is told the end earlier when the deadline passes, and then only the wire is waited for. */
 #pragma once
 
+#include "base/fair_share.h"
 #include "net/grpc/grpc.h"
 #include "net/grpc/grpc_metadata.h"
 #include "net/grpc/grpc_packer.h"
@@ -27,6 +28,7 @@ struct grpc_call_state {
     struct bytes message;           /* UNARY, SERVER_STREAM: the one */
     uint8_t *owned;                 /* what `message` may point into, if not into the arena */
     size_t header_bytes;
+    uint64_t counted_group; /* whose account has `counted_bytes` */
     size_t charged_bytes;   /* of the session's budget */
     size_t coming_bytes;    /* of these, while its message is not whole and has its turn */
     size_t counted_bytes;   /* of the server's: while it is not whole */
@@ -62,6 +64,7 @@ struct grpc_session {
     struct conn *conn; /* NULL: gone */
     struct h2 *h2;
     uint64_t number;
+    uint64_t read_group;
     void (*closed)(void *context);
     void *closed_context;
     struct grpc_call_state *calls, *waiting;
@@ -103,12 +106,13 @@ struct grpc_server {
     uint32_t session_count, call_count, spare_count;
     struct grpc_call_state *spare;
     uint64_t session_number;
-    struct grpc_call_state *unfinished; /* requests that are not whole, oldest first */
-    size_t unfinished_bytes;
-    size_t hold_bytes; /* of requests that handlers have */
+    struct grpc_call_state *unfinished;  /* requests that are not whole, oldest first */
+    struct fair_ledger unfinished_bytes; /* by read group */
+    size_t hold_bytes;                   /* of requests that handlers have */
     size_t answered_bytes;
-    size_t backlog_bytes; /* of all sessions, as of their last flush */
-    uint64_t looked_ns;   /* for readers that stopped */
+    size_t backlog_bytes;  /* of all sessions, as of their last flush */
+    struct env_timer look; /* for readers that stopped, while memory is short */
+    bool is_looking;
     uint64_t shed_count;
     bool is_closing;
     struct env_timer linger;
@@ -148,6 +152,8 @@ void grpc_admit_close(struct grpc_call_state *state);
 void grpc_session_flush_later(struct grpc_session *session);
 /* One PING at a time: the one before is answered. */
 void grpc_session_ping(struct grpc_session *session);
+/* Returns true if the connection must read its answers before it may begin more calls. */
+bool grpc_session_is_congested(const struct grpc_session *session);
 /* Counts and logs that `what` goes for the memory of all. */
 void grpc_session_shed(const struct grpc_session *session, const char *what, size_t held_bytes);
 void grpc_session_on_late_reset(struct h2 *h2, int32_t id, void *context);

@@ -1,10 +1,9 @@
 /* The connections of the gRPC server. A session is one of them: it moves bytes between its conn and
  * its h2, whose streams are the calls of grpc_call.c, and it ends when it is idle or stuck.
  *
- * Readers that take nothing are cut off for the memory of all:
- *  - Calls that are answered and not over may hold an eighth of the budget; above it readers that
- *    took nothing for a second go, and at a quarter the worst goes at once.
- *  - Output: above the budget the session that keeps most waiting goes. */
+ * Only a connection that has stopped reading is closed for memory. The shorter the memory, the
+ * sooner a connection counts as stopped. One that reads slowly and has much to read gets no new
+ * calls. */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
@@ -17,10 +16,11 @@
 #define IDLE_MS              600000
 #define DROP_NS              10000000000u /* without a call for so long, if its place is wanted */
 #define STUCK_NS             30000000000u /* nothing left the process although something waits */
-#define STUCK_SHORT_NS       1000000000u  /* the same while answers hold too much */
-#define STUCK_LOOK_NS        100000000u
-#define BACKLOG_BYTES_MAX    MIB(64) /* above it the session is cut off */
-#define BACKLOG_SMALL        KIB(64) /* whoever keeps less is never cut off for others */
+#define STUCK_SHORT_NS       10000000000u /* the same while memory is short */
+#define STUCK_URGENT_NS      1000000000u  /* and while it is used up */
+#define STUCK_LOOK_MS        100u
+#define BACKLOG_BYTES_MAX    MIB(64)  /* above it the session gets no new calls */
+#define UNTAKEN_SMALL        KIB(256) /* in answered calls; it may always have so much */
 #define ANSWERED_SOFT        8
 #define ANSWERED_HARD        4
 #define CLOSE_LINGER_MS      1000
@@ -72,6 +72,12 @@ void grpc_session_shed(const struct grpc_session *session, const char *what, siz
     struct grpc_server *server = session->server;
 
     server->shed_count++;
+    if (server->options.on_shed != NULL) {
+        char text[128];
+
+        (void)text_format(text, sizeof(text), "the node dropped %s", what);
+        server->options.on_shed(session->closed_context, text, session->backlog_bytes > 0);
+    }
     if ((server->shed_count & (server->shed_count - 1)) == 0)
         LOG_EVENT(session->env, LOG_WARN, "grpc_server.shed",
             "peer=%s what=\"%s\" bytes=%zu count=%llu", session->peer, what, held_bytes,
@@ -84,69 +90,64 @@ static void session_cut(struct grpc_session *session, const char *what, size_t h
 
     grpc_session_shed(session, what, held_bytes);
     server->answered_bytes -= session->untaken_bytes; /* they go with the connection */
-    session->untaken_bytes = session->answered_bytes = 0;
+    server->backlog_bytes -= session->backlog_bytes;
+    session->untaken_bytes = session->answered_bytes = session->backlog_bytes = 0;
     session->is_cut = true;
     session_close(session, 0);
 }
 
-/* Looks now and then, so that `stuck` is seen between two looks. */
-static void server_cut_stuck(struct grpc_server *server, uint64_t now_ns)
+static bool server_is_short(const struct grpc_server *server)
 {
+    return server->answered_bytes > server->options.bytes_max / ANSWERED_SOFT ||
+           server->backlog_bytes > server->options.bytes_max / 4;
+}
+
+bool grpc_session_is_congested(const struct grpc_session *session)
+{
+    const struct grpc_server *server = session->server;
+
+    return session->backlog_bytes > BACKLOG_BYTES_MAX ||
+           (session->untaken_bytes > UNTAKEN_SMALL &&
+               server->answered_bytes > server->options.bytes_max / ANSWERED_HARD) ||
+           (session->backlog_bytes > GRPC_BACKLOG_BYTES &&
+               server->backlog_bytes > 2 * server->options.bytes_max);
+}
+
+/* A slow link shows progress only every few seconds, because the kernel's buffer is large. So the
+ * short limit applies only to a connection that holds much. */
+static void server_on_look(struct env_timer *timer)
+{
+    struct grpc_server *server = CONTAINER_OF(timer, struct grpc_server, look);
+    uint64_t now_ns = env_now_ns(server->options.env);
     struct grpc_session *session;
 
-    if (now_ns < server->looked_ns + STUCK_LOOK_NS)
-        return;
-    server->looked_ns = now_ns;
     DL_FOREACH(server->sessions, session)
     {
-        if (!session->is_closing && session_is_stuck(session, now_ns, STUCK_SHORT_NS))
-            session_cut(session, "a reader that stopped", server->answered_bytes);
+        bool is_urgent = grpc_session_is_congested(session) ||
+                         server->backlog_bytes > 2 * server->options.bytes_max;
+
+        if (session->backlog_bytes > 0 && !session->is_closing && server_is_short(server) &&
+            session_is_stuck(session, now_ns, is_urgent ? STUCK_URGENT_NS : STUCK_SHORT_NS))
+            session_cut(session, "a reader that stopped", session->backlog_bytes);
     }
+    server->is_looking = server_is_short(server);
+    if (server->is_looking)
+        env_timer_after_ms(server->options.env, timer, STUCK_LOOK_MS, server_on_look);
 }
 
 /* Only after a flush: one durable block answers thousands of calls, and most leave at once. */
-static void session_count_answered(struct grpc_session *session)
+static void session_count_output(struct grpc_session *session, size_t backlog_bytes)
 {
-    struct grpc_session *worst = session, *other;
     struct grpc_server *server = session->server;
-    bool has_grown = session->answered_bytes > session->untaken_bytes;
 
     server->answered_bytes += session->answered_bytes - session->untaken_bytes;
     session->untaken_bytes = session->answered_bytes;
-    if (!has_grown || server->answered_bytes <= server->options.bytes_max / ANSWERED_SOFT)
-        return;
-    server_cut_stuck(server, env_now_ns(session->env));
-    if (server->answered_bytes <= server->options.bytes_max / ANSWERED_HARD)
-        return;
-    DL_FOREACH(server->sessions, other)
-    {
-        if (other->untaken_bytes > worst->untaken_bytes)
-            worst = other;
-    }
-    session_cut(worst, "answers that are not taken", server->answered_bytes);
-}
-
-/* A session's output as of now: cuts the slowest reader off when all keep too much waiting. */
-static void session_count_backlog(struct grpc_session *session, size_t backlog_bytes)
-{
-    struct grpc_server *server = session->server;
-    struct grpc_session *slowest = session, *other;
-
     server->backlog_bytes += backlog_bytes - session->backlog_bytes;
     session->backlog_bytes = backlog_bytes;
-    if (server->backlog_bytes <= server->options.bytes_max)
+    if (backlog_bytes == 0 || server->is_looking || !server_is_short(server))
         return;
-    DL_FOREACH(server->sessions, other)
-    {
-        if (other->backlog_bytes > slowest->backlog_bytes && !other->is_closing)
-            slowest = other;
-    }
-    if (slowest->backlog_bytes < BACKLOG_SMALL || slowest->is_closing)
-        return;
-    grpc_session_shed(slowest, "a slow reader", server->backlog_bytes);
-    server->backlog_bytes -= slowest->backlog_bytes; /* it goes with the connection */
-    slowest->backlog_bytes = 0;
-    session_close(slowest, 0);
+    server->is_looking = true;
+    env_timer_after_ms(session->env, &server->look, STUCK_LOOK_MS, server_on_look);
 }
 
 /* ---- output --------------------------------------------------------------------------------- */
@@ -218,10 +219,7 @@ static void session_flush(struct grpc_session *session)
         conn_write(session->conn, data);
     }
     size_t backlog_bytes = session_backlog_bytes(session);
-    session_count_backlog(session, backlog_bytes);
-    session_count_answered(session);
-    if (session->is_closing)
-        return;
+    session_count_output(session, backlog_bytes);
     if (h2_is_done(session->h2)) {
         if (h2_reason(session->h2) != NULL)
             LOG_EVENT(session->env, LOG_WARN, "grpc_session.refused", "peer=%s reason=\"%s\"",
@@ -229,8 +227,11 @@ static void session_flush(struct grpc_session *session)
         session_close(session, CLOSE_LINGER_MS);
         return;
     }
-    if (backlog_bytes > BACKLOG_BYTES_MAX) {
-        session_close(session, 0);
+    /* Refusals have not stopped it, so it ignores its answers. */
+    if (backlog_bytes > BACKLOG_BYTES_MAX + 2 * session->server->options.bytes_max ||
+        (session->untaken_bytes > UNTAKEN_SMALL &&
+            session->server->answered_bytes > 2 * session->server->options.bytes_max)) {
+        session_cut(session, "a reader that asks for more than it reads", backlog_bytes);
         return;
     }
     if (backlog_bytes > GRPC_BACKLOG_BYTES)
@@ -339,8 +340,7 @@ static void session_on_lingering(struct env_timer *timer)
 
     h2_end_streams(session->h2);
     session_tell_arrivals(session, UINT64_MAX, false);
-    session_count_backlog(session, session_backlog_bytes(session));
-    session_count_answered(session);
+    session_count_output(session, session_backlog_bytes(session));
 }
 
 /* ---- from conn ------------------------------------------------------------------------------ */
@@ -373,8 +373,7 @@ static void session_on_close(UNUSED struct conn *conn, UNUSED enum status reason
     ASSERT(session->waiting == NULL);
     grpc_metadata_drop(server->mem, session->metadata);
     session->conn = NULL;
-    session_count_backlog(session, 0);
-    session_count_answered(session);
+    session_count_output(session, 0);
     DL_DELETE(server->sessions, session);
     server->session_count--;
     if (server->is_closing && server->session_count == 0)
@@ -480,7 +479,9 @@ static void server_on_done(struct env_req *req)
     void *context = server->done_context;
 
     ASSERT(server->call_count == 0);
+    ASSERT(server->unfinished_bytes.total == 0);
     env_timer_stop(server->options.env, &server->linger);
+    env_timer_stop(server->options.env, &server->look);
     while (server->spare != NULL) {
         struct grpc_call_state *state = server->spare;
 
@@ -541,6 +542,37 @@ bool grpc_server_drop_idle(struct grpc_server *server, const char *host,
     if (found != NULL)
         session_close(found, 0);
     return found != NULL;
+}
+
+void *grpc_server_drop_newest(struct grpc_server *server,
+    bool (*is_wanted)(const void *context, const void *wanted), const void *wanted)
+{
+    struct grpc_session *s = server->sessions;
+
+    for (uint32_t i = 0; i < server->session_count; i++) {
+        s = s->prev;
+        if (s->conn == NULL || s->is_closing || s->is_feeding ||
+            !is_wanted(s->closed_context, wanted) || session_backlog_bytes(s) > 0)
+            continue;
+        session_close(s, 0);
+        return s->closed_context;
+    }
+    return NULL;
+}
+
+void *grpc_server_find(struct grpc_server *server, const char *host,
+    bool (*is_wanted)(const void *context, const void *wanted), const void *wanted)
+{
+    for (struct grpc_session *s = server->sessions; s != NULL; s = s->next) {
+        struct env_address peer;
+
+        if (s->conn == NULL || s->is_closing || !is_wanted(s->closed_context, wanted))
+            continue;
+        conn_peer_address(s->conn, &peer);
+        if (strcmp(peer.host, host) == 0)
+            return s->closed_context;
+    }
+    return NULL;
 }
 
 uint32_t grpc_server_session_count(const struct grpc_server *server)

@@ -40,6 +40,7 @@ struct grpc_method {
     /* BIDI: the client half-closed. NULL: the server finishes with OK. */
     void (*on_half_close)(struct grpc_call *call, void *context);
     const void *data; /* the handler's own */
+    bool is_urgent;   /* it is served even if its connection has too many unread answers */
 };
 
 struct grpc_call {
@@ -122,10 +123,13 @@ struct grpc_server_options {
     size_t message_bytes_max;    /* 0: 16 MiB + 64 KiB */
     size_t connection_bytes_max; /* what one connection may hold in requests; 0: 64 MiB */
     /* What all connections may hold: requests that handlers have (above it RESOURCE_EXHAUSTED), a
-     * quarter of it in requests that are not whole (the oldest are shed), a quarter in calls whose
-     * answers are not taken, all of it in the bytes of answers (the slowest readers are cut off).
+     * quarter of it in requests that are not whole (the largest read group loses its oldest), and a
+     * quarter in calls whose answers are not taken. The handlers limit the bytes of their answers.
      * 0: 128 MiB */
     size_t bytes_max;
+    /* A request or a connection went for that memory. It gets the connection's context. May be
+     * NULL. */
+    void (*on_shed)(void *connection_context, const char *text, bool has_unread_answers);
     uint64_t idle_ms; /* without calls: GOAWAY; 0: 600,000 */
 };
 
@@ -141,6 +145,13 @@ void grpc_server_close(
 /* Closes the connection that was without a call for longest, if it was for a while: among those of
  * `host` whose context `is_wanted` chooses. Either may be NULL for any. */
 bool grpc_server_drop_idle(struct grpc_server *server, const char *host,
+    bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);
+/* Closes the newest connection that `is_wanted` chooses and that has no unsent output. Returns its
+ * context, or NULL. */
+void *grpc_server_drop_newest(struct grpc_server *server,
+    bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);
+/* Returns the context of a wanted connection from that host, or NULL. */
+void *grpc_server_find(struct grpc_server *server, const char *host,
     bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);
 /* Closes every connection at once. The server goes on accepting. */
 void grpc_server_drop_all(struct grpc_server *server);

@@ -199,16 +199,16 @@ static void listen_on_half_close(struct grpc_call *call, UNUSED void *context)
 }
 
 static const struct grpc_method methods[] = {
-    { "/t.T/Echo", GRPC_UNARY, echo_on_message, NULL, NULL, NULL },
-    { "/t.T/Later", GRPC_UNARY, later_on_message, NULL, NULL, NULL },
-    { "/t.T/Never", GRPC_UNARY, never_on_message, NULL, NULL, NULL },
-    { "/t.T/Fail", GRPC_UNARY, fail_on_message, NULL, NULL, NULL },
-    { "/t.T/Stranger", GRPC_UNARY, stranger_on_message, NULL, NULL, NULL },
-    { "/t.T/Mark", GRPC_UNARY, mark_on_message, NULL, NULL, NULL },
-    { "/t.T/Count", GRPC_SERVER_STREAM, count_on_message, NULL, NULL, NULL },
-    { "/t.T/Wait", GRPC_SERVER_STREAM, never_on_message, NULL, NULL, NULL },
-    { "/t.T/Chat", GRPC_BIDI, chat_on_message, chat_on_open, NULL, NULL },
-    { "/t.T/Listen", GRPC_BIDI, chat_on_message, chat_on_open, listen_on_half_close, NULL },
+    { "/t.T/Echo", GRPC_UNARY, echo_on_message, NULL, NULL, NULL, false },
+    { "/t.T/Later", GRPC_UNARY, later_on_message, NULL, NULL, NULL, false },
+    { "/t.T/Never", GRPC_UNARY, never_on_message, NULL, NULL, NULL, false },
+    { "/t.T/Fail", GRPC_UNARY, fail_on_message, NULL, NULL, NULL, true },
+    { "/t.T/Stranger", GRPC_UNARY, stranger_on_message, NULL, NULL, NULL, false },
+    { "/t.T/Mark", GRPC_UNARY, mark_on_message, NULL, NULL, NULL, false },
+    { "/t.T/Count", GRPC_SERVER_STREAM, count_on_message, NULL, NULL, NULL, false },
+    { "/t.T/Wait", GRPC_SERVER_STREAM, never_on_message, NULL, NULL, NULL, false },
+    { "/t.T/Chat", GRPC_BIDI, chat_on_message, chat_on_open, NULL, NULL, false },
+    { "/t.T/Listen", GRPC_BIDI, chat_on_message, chat_on_open, listen_on_half_close, NULL, false },
 };
 
 /* ---- the port ------------------------------------------------------------------------------- */

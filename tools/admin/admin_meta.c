@@ -70,7 +70,8 @@ static struct uuid cluster_to_name(const struct admin_meta *meta)
     struct uuid cluster = { 0 };
     struct tls_peer self;
 
-    if (tls_context_self(meta->tls, &self) && self.role == TLS_ROLE_META)
+    /* A simulation may run without TLS. */
+    if (meta->tls != NULL && tls_context_self(meta->tls, &self) && self.role == TLS_ROLE_META)
         memcpy(cluster.bytes, self.cluster_uuid, sizeof(cluster.bytes));
     return cluster;
 }

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/messages/sim_filter.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_isolation.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_suffering.h"
 #include "cluster-tests/sim/scenarios/messages/sim_offsets.h"
 #include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/mirror/sim_mirror.h"
@@ -170,6 +171,7 @@ static void call_on_message(struct grpc_client_call *call, struct bytes message,
     struct sim_process *process = (struct sim_process *)context;
 
     sim_isolation_hear(process->clients, message);
+    sim_suffering_on_message(process, message);
     process->on_message(call, message, process);
 }
 
@@ -178,6 +180,7 @@ static void call_on_end(struct grpc_client_call *call, int code, struct bytes te
     struct sim_process *process = (struct sim_process *)context;
 
     sim_isolation_hear(process->clients, text);
+    sim_suffering_on_end(process, code);
     process->on_end(call, code, text, process);
 }
 
@@ -407,6 +410,8 @@ struct sim_clients *sim_client_create(struct sim_world *world, const char *acces
     struct sim_clients *clients = (struct sim_clients *)mem_alloc(mem, sizeof(*clients));
 
     clients->world = world;
+    clients->suffering =
+        sim_suffering_create(clients, strcmp(access_key, SIM_ACCESS_KEY) == 0 ? "default" : access_key);
     clients->values = (uint8_t *)mem_alloc(mem, SIM_VALUES_MAX);
     if (options->poison != 0)
         clients->killed_attempts = (uint8_t *)mem_alloc(mem, SIM_VALUES_MAX);
@@ -516,6 +521,7 @@ void sim_client_destroy(struct sim_clients *clients)
 
     for (uint32_t i = 0; i < clients->process_count; i++)
         arena_deinit(&clients->processes[i].arena);
+    sim_suffering_destroy(clients->suffering);
     history_deinit(&clients->history);
     mem_free(mem, clients->values);
     mem_free(mem, clients->killed_attempts);

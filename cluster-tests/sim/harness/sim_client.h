@@ -32,6 +32,7 @@ struct sim_clients;
 struct sim_mirror;
 struct sim_offsets;
 struct sim_outage;
+struct sim_suffering;
 struct sim_transactions;
 
 /* One machine's connection to one compute node. */
@@ -150,6 +151,7 @@ struct sim_clients {
     struct sim_mirror *mirror;             /* sim_mirror.h; NULL: none */
     struct sim_offsets *offsets;           /* sim_offsets.h; NULL: none */
     struct sim_outage *outage;             /* sim_outage.h; NULL: none now */
+    struct sim_suffering *suffering;       /* sim_suffering.h */
     struct sim_watched watched;
     struct sim_delay_clients delay;
     /* The second half are further programs on the same machines, for sim_poison.h. */

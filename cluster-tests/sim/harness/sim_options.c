@@ -14,6 +14,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/messages/sim_sparse.h"
 #include "cluster-tests/sim/scenarios/regions/sim_regions.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_ceiling.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_space.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_stale.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_survivor.h"
@@ -190,6 +191,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
                 sim_balance_draw(options);
             if (table[i].at == offsetof(struct sim_options, poison) && number != 0)
                 sim_poison_draw(options);
+            if (table[i].at == offsetof(struct sim_options, ceiling) && number != 0)
+                sim_ceiling_draw(options);
             if (table[i].at == offsetof(struct sim_options, outage) && number != 0)
                 sim_outage_draw(options);
             if (table[i].at == offsetof(struct sim_options, sparse) && number != 0)

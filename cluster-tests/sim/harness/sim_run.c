@@ -9,6 +9,8 @@
 #include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 #include "cluster-tests/sim/scenarios/messages/sim_admin.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_access.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_ceiling.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_suffering.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_audit.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic.h"
 #include "cluster-tests/sim/scenarios/classic/sim_recreate.h"
@@ -66,6 +68,7 @@ struct run {
     struct sim_elastic elastic;
     struct sim_clients *clients;
     struct sim_neighbour neighbour;
+    struct sim_ceiling *ceiling;
     struct sim_sleep sleep;
     struct sim_restore *restore;
     struct sim_sparse *sparse;
@@ -601,6 +604,7 @@ static void story(struct run *run)
     run->admin = sim_admin_start(&run->op);
     run->access = sim_access_start(&run->op);
     run->sparse = sim_sparse_start(&run->op, run->clients);
+    run->ceiling = sim_ceiling_start(&run->op, run->clients);
     sim_client_start(run->clients);
     sim_filter_begin(run->clients);
     run->reorder = sim_fifo_start(&run->op);
@@ -626,6 +630,7 @@ static void story(struct run *run)
     check_text(run, sim_admin_end(run->admin));
     check_text(run, sim_access_end(run->access));
     check_text(run, sim_settings_resume(&run->settings, run->clients));
+    check_text(run, sim_ceiling_end(run->ceiling));
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
     must_outlast_grey(run);
@@ -817,6 +822,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
             story(run);
         else
             deletion_story(run);
+        check_text(run, sim_suffering_verdict(run->clients->suffering));
         if (out->exit == SIM_PASSED)
             check_text(run, sim_cold_end(run->world.cold));
     } else {

@@ -310,6 +310,9 @@ static void ask(struct consume_op *poll, const struct view_topic *topic,
         .queue_first = first_queue,
         .queue_step = poll->shard_count,
         .message_max = poll->message_max,
+        .bytes_max = !poll->is_seeking && output_is_short(broker->output, poll->instance)
+                         ? OUTPUT_SHRUNK_BYTES
+                         : 0,
         .invisible_ms = poll->invisible_ms,
         .filter = poll->filter,
         .retry = { .kind = group->retry,
@@ -407,11 +410,20 @@ static bool ask_next(
             poll->failure = STATUS_NOT_OWNER;
         if (target.place == ROUTER_NOWHERE && !row->row.is_asleep)
             note_absence(poll, row->row.id);
-        if (should_ask(poll, target.place, k)) {
-            poll->shard = row->row.id;
-            ask(poll, topic, group, &target, number, first_queue);
-            return true;
+        if (!should_ask(poll, target.place, k))
+            continue;
+        poll->shard = row->row.id;
+        /* Another node does not know how much waits here for the instance's clients. */
+        if (target.place == ROUTER_THERE &&
+            !output_admits(poll->broker->output, poll->instance, 1)) {
+            const struct quota_refusal refusal = output_refusal();
+
+            ceilings_hit(poll->broker->ceilings, poll->instance, CEILING_OUTPUT, NULL);
+            note_throttled(poll, &refusal);
+            continue;
         }
+        ask(poll, topic, group, &target, number, first_queue);
+        return true;
     }
     return false;
 }

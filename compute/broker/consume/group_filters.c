@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "compute/quota/sharing.h"
 #include "compute/shard/shard_filter.h"
 #include "net/rpc/meta_client.h"
 #include "net/proto/events.h"
@@ -41,7 +42,7 @@ struct group_filters {
     struct group_filters_options options;
     struct env_timer timer;
     struct told *told; /* NULL before the first poll */
-    uint32_t telling_count;
+    struct sharing tellings;
     struct report reports[REPORTS_MAX];
     struct report *noting; /* the one in `note`; NULL: no call is on its way */
     struct meta_client_call note;
@@ -71,19 +72,21 @@ static void telling_on_done(struct ask_all *ask)
 {
     struct telling *telling = CONTAINER_OF(ask, struct telling, ask);
 
-    telling->filters->telling_count--;
+    sharing_remove(&telling->filters->tellings, ask->request.instance, 1);
     mem_free(telling->filters->options.env->mem, telling);
 }
 
-static void tell(struct group_filters *filters, struct filter_live_poll poll)
+/* Returns false if too many are on their way. */
+static bool tell(struct group_filters *filters, struct filter_live_poll poll)
 {
     const struct group_filters_options *options = &filters->options;
     const struct view_topic *topic = cluster_view_topic_by_id(options->view, poll.topic);
     const struct view_instance *instance =
         topic == NULL ? NULL : cluster_view_instance(options->view, topic->instance);
 
-    if (instance == NULL)
-        return;
+    if (instance == NULL ||
+        !sharing_take(options->view, &filters->tellings, instance->id, TELLING_MAX))
+        return false;
     poll.layout = view_topic_layout(topic, instance);
     if (topic->type == META_TOPIC_LITE)
         poll.layout.queue_count = poll.layout.span;
@@ -100,8 +103,8 @@ static void tell(struct group_filters *filters, struct filter_live_poll poll)
                                          .bytes = writer_slice(&out) },
         .until_ns = env_turn_ns(options->env) + TELL_WAIT_MS * MS,
         .done = telling_on_done };
-    filters->telling_count++;
     ask_all_submit(options->asker, &telling->ask);
+    return true;
 }
 
 void group_filters_polled(struct group_filters *filters, struct group_id group,
@@ -110,16 +113,16 @@ void group_filters_polled(struct group_filters *filters, struct group_id group,
     const struct group_filters_options *options = &filters->options;
     const uint64_t names[] = { group.value, topic.value, filter_id(filter) };
 
-    if (*cluster_view_format(options->view) < FORMAT_MESSAGING || options->self->is_stopping ||
-        filters->telling_count == TELLING_MAX)
+    if (*cluster_view_format(options->view) < FORMAT_MESSAGING || options->self->is_stopping)
         return;
     uint64_t key = checksum_xxh3(bytes_make(names, sizeof(names)));
     uint64_t now_ns = env_turn_ns(options->env);
     struct told *told = told_slot(filters, key);
     if (told->key == key && now_ns < told->again_ns)
         return;
-    *told = (struct told){ key, now_ns + FILTER_LIVE_TELL_MS * MS };
-    tell(filters, (struct filter_live_poll){ .group = group, .topic = topic, .filter = *filter });
+    if (tell(filters,
+            (struct filter_live_poll){ .group = group, .topic = topic, .filter = *filter }))
+        *told = (struct told){ key, now_ns + FILTER_LIVE_TELL_MS * MS };
 }
 
 static void renew_one(
@@ -255,7 +258,7 @@ void group_filters_destroy(struct group_filters *filters)
 {
     struct mem *mem = filters->options.env->mem;
 
-    ASSERT(filters->telling_count == 0);
+    ASSERT(filters->tellings.total == 0);
     mem_free(mem, filters->told);
     mem_free(mem, filters);
 }

@@ -2,6 +2,7 @@
 #include "compute/broker/consume/queue.h"
 
 #include "compute/broker/consume/topic_uses.h"
+#include "compute/broker/core/overload.h"
 #include "compute/broker/validate.h"
 
 #define PULL_MARGIN_NS  UINT64_C(200000000)  /* for the answer of a pull that waited to its end */
@@ -264,6 +265,7 @@ static void attempt_pull(struct router_request *route)
 {
     struct queue_op *op = CONTAINER_OF(route, struct queue_op, route);
     const struct broker *broker = op->request->broker;
+    const struct instance_id instance = op->request->grant.instance;
     bool has_time = env_now_ns(broker->env) < op->poll_until_ns;
 
     backoff_end(&op->backoff);
@@ -272,7 +274,7 @@ static void attempt_pull(struct router_request *route)
         .topic = op->topic,
         .queue = op->queue,
         .offset = (uint64_t)op->offset,
-        .message_max = op->message_max,
+        .message_max = overload_shrink(op->message_max, op->request->waited_ns),
         .filter = op->filter,
         .is_waiting = has_time && !op->is_over && !broker->self->is_stopping,
         .mode = (uint8_t)op->mode,
@@ -286,6 +288,19 @@ static void attempt_pull(struct router_request *route)
         .stores_start = op->stores_start,
         .next_offset = (uint64_t)op->offset
     };
+    if (op->mode != SHARD_PULL_LOOKUP && output_is_short(broker->output, instance)) {
+        if (op->bytes_max > OUTPUT_SHRUNK_BYTES)
+            op->pull.bytes_max = OUTPUT_SHRUNK_BYTES;
+        /* Another node does not know how much waits here for the instance's clients. */
+        if (route->target.place == ROUTER_THERE && op->pull.is_waiting &&
+            !output_admits(broker->output, instance, 1)) {
+            ceilings_hit(broker->ceilings, instance, CEILING_OUTPUT, NULL);
+            op->pull.head.status = STATUS_THROTTLED;
+            op->pull.head.refusal = output_refusal();
+            on_pull_outcome(&op->pull.head);
+            return;
+        }
+    }
     op->is_at_shard = true;
     router_request_submit(
         route, &op->pull.head, u64_max(op->request->until_ns, op->poll_until_ns + PULL_MARGIN_NS));

@@ -164,6 +164,9 @@ void receive_submit(struct receive *receive, struct session *session)
     session->poll_count++;
     receive->session_number = session->number;
     receive->poll.deadline_ns = receive->request->until_ns;
+    if (!receive->poll.is_seeking) /* a repeated batch must stay whole */
+        receive->poll.message_max =
+            overload_shrink(receive->poll.message_max, receive->request->waited_ns);
     if ((receive->is_push || receive->is_pop) &&
         broker_has_format(receive->request->broker, FORMAT_CUSTODY))
         receive->poll.push_client =

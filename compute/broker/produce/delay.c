@@ -62,6 +62,8 @@ static void finish(struct router_request *route, enum status status)
         return;
     if (status == STATUS_EXPIRED && !recall->is_uncertain && recall->on_hopeless != NULL)
         recall->on_hopeless(request);
+    if (status == STATUS_EXPIRED && !recall->is_uncertain)
+        request->ceiling = CEILING_NONE;
     if (status == STATUS_OK)
         recall->done(request, recall->handle.message_id);
     else if (recall->is_uncertain || status != STATUS_EXPIRED)
@@ -138,6 +140,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
             "only DELAY messages can be recalled, topic \"%s\" takes %s", topic->name,
             validate_type_name(topic->type));
     } else if (shard == NULL) {
+        request->ceiling = CEILING_NONE;
         request_refuse_with(request, CODE_INTERNAL_SERVER_ERROR,
             "the recall handle is not valid for topic \"%s\" in this instance: use the handle and "
             "the topic of the send; a restore without the backup's secrets makes older handles "

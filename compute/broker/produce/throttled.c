@@ -35,11 +35,14 @@ void throttled_refuse(
     bool is_cap = refusal->kind == QUOTA_TOPIC_SEND;
     char more[96] = "`tidectl topic update --max-send-tps` changes the cap";
 
+    request->ceiling = CEILING_NONE;
     if (instance == NULL || (topic == NULL && is_cap)) {
         request_fail(request, STATUS_NOT_FOUND, ANSWER_SEND);
         return;
     }
     if (refusal->rate == 0 && refusal->limit == 0) {
+        if (!BUG(request->broker->env, memory_limit_called_quota))
+            request->ceiling = CEILING_MEMORY;
         request_refuse_with(request, CODE_TOO_MANY_REQUESTS,
             "memory limit: the queues, groups and unacknowledged messages of instance \"%s\" fill "
             "its part of a compute node's `node-state-bytes`; nothing was stored",
@@ -70,6 +73,7 @@ void throttled_refuse_full(struct request *request)
     char limit[CONFIG_NUMBER_BYTES] = "half of the cluster's space";
     char purged[SPACE_PURGED_TEXT_BYTES] = "";
 
+    request->ceiling = CEILING_NONE; /* the storage limit has its own finding */
     if (instance == NULL) {
         request_fail(request, STATUS_NOT_FOUND, ANSWER_SEND);
         return;

@@ -105,7 +105,7 @@ static void ack_run(struct grpc_op *op)
 const struct grpc_op_rpc grpc_ack_rpc = { .request = PB_DESCRIPTOR(ack_message_request),
     .run = ack_run,
     .cancel = ack_cancel,
-    .is_preferred = true };
+    .urgency = TENANT_FINISHING };
 
 /* ---- ChangeInvisibleDuration ----------------------------------------------------------------- */
 
@@ -140,6 +140,7 @@ static void invisible_run(struct grpc_op *op)
         grpc_op_refuse(op, &refusal);
         return;
     }
+    grpc_op_protect(op, op->base.begun_ns + batch->invisible_ms * UINT64_C(1000000));
     batch->entries[0].handle = bytes_from_text(request->receipt_handle);
     batch->is_suspend = request->has_suspend_case != 0 && request->suspend;
     ack_submit(batch, invisible_answer);
@@ -149,7 +150,7 @@ const struct grpc_op_rpc grpc_ack_invisible_rpc = {
     .request = PB_DESCRIPTOR(change_invisible_duration_request),
     .run = invisible_run,
     .cancel = ack_cancel,
-    .is_preferred = true,
+    .urgency = TENANT_FINISHING,
 };
 
 /* ---- ForwardMessageToDeadLetterQueue --------------------------------------------------------- */
@@ -181,5 +182,5 @@ const struct grpc_op_rpc grpc_ack_dead_rpc = {
     .request = PB_DESCRIPTOR(forward_message_to_dead_letter_queue_request),
     .run = dead_run,
     .cancel = ack_cancel,
-    .is_preferred = true,
+    .urgency = TENANT_FINISHING,
 };

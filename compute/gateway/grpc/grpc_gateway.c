@@ -35,26 +35,27 @@ static const struct bytes gateway_headers[] = {
 static const struct grpc_method gateway_methods[] = {
     { METHOD("SendMessage", GRPC_UNARY, grpc_send_rpc) },
     { METHOD("ReceiveMessage", GRPC_SERVER_STREAM, grpc_receive_rpc) },
-    { METHOD("AckMessage", GRPC_UNARY, grpc_ack_rpc) },
-    { METHOD("ChangeInvisibleDuration", GRPC_UNARY, grpc_ack_invisible_rpc) },
-    { METHOD("ForwardMessageToDeadLetterQueue", GRPC_UNARY, grpc_ack_dead_rpc) },
+    { METHOD("AckMessage", GRPC_UNARY, grpc_ack_rpc), .is_urgent = true },
+    { METHOD("ChangeInvisibleDuration", GRPC_UNARY, grpc_ack_invisible_rpc), .is_urgent = true },
+    { METHOD("ForwardMessageToDeadLetterQueue", GRPC_UNARY, grpc_ack_dead_rpc), .is_urgent = true },
     { METHOD("RecallMessage", GRPC_UNARY, grpc_recall_rpc) },
-    { METHOD("EndTransaction", GRPC_UNARY, grpc_transaction_end_rpc) },
+    { METHOD("EndTransaction", GRPC_UNARY, grpc_transaction_end_rpc), .is_urgent = true },
     { METHOD("QueryOffset", GRPC_UNARY, grpc_queue_query_rpc) },
     { METHOD("GetOffset", GRPC_UNARY, grpc_queue_get_rpc) },
-    { METHOD("UpdateOffset", GRPC_UNARY, grpc_queue_update_rpc) },
+    { METHOD("UpdateOffset", GRPC_UNARY, grpc_queue_update_rpc), .is_urgent = true },
     { METHOD("PullMessage", GRPC_SERVER_STREAM, grpc_queue_pull_rpc) },
     { METHOD("SyncLiteSubscription", GRPC_UNARY, grpc_lite_sync_rpc) },
-    { METHOD("Heartbeat", GRPC_UNARY, grpc_session_heartbeat_rpc) },
+    { METHOD("Heartbeat", GRPC_UNARY, grpc_session_heartbeat_rpc), .is_urgent = true },
     { METHOD("QueryRoute", GRPC_UNARY, grpc_route_rpc) },
     { METHOD("QueryAssignment", GRPC_UNARY, grpc_route_assignment_rpc) },
-    { METHOD("NotifyClientTermination", GRPC_UNARY, grpc_session_goodbye_rpc) },
+    { METHOD("NotifyClientTermination", GRPC_UNARY, grpc_session_goodbye_rpc), .is_urgent = true },
     { .path = SERVICE "Telemetry",
         .kind = GRPC_BIDI,
         .on_message = grpc_session_on_message,
         .on_open = grpc_op_on_open,
         .on_half_close = grpc_session_on_half_close,
-        .data = &grpc_session_telemetry_rpc },
+        .data = &grpc_session_telemetry_rpc,
+        .is_urgent = true },
     { ADMIN("DescribeTopicStatus", grpc_admin_topic_rpc) },
     { ADMIN("GetTopicRoute", grpc_admin_route_rpc) },
     { ADMIN("GetProxyRuntimeStats", grpc_admin_stats_rpc) },
@@ -92,6 +93,7 @@ struct grpc_gateway *grpc_gateway_create(const struct grpc_gateway_options *opti
         .metadata = gateway_headers,
         .metadata_count = ARRAY_COUNT(gateway_headers),
         .context = gateway,
+        .on_shed = grpc_op_on_shed,
         .message_bytes_max = GRPC_REQUEST_BYTES_MAX,
         .bytes_max = (size_t)broker->config->request_bytes };
 
@@ -100,11 +102,6 @@ struct grpc_gateway *grpc_gateway_create(const struct grpc_gateway_options *opti
     gateway->env = broker->env;
     gateway->server = grpc_server_create(&server);
     return gateway;
-}
-
-bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host)
-{
-    return !gateway->is_stopping && grpc_server_drop_idle(gateway->server, host, NULL, NULL);
 }
 
 void grpc_gateway_drop_all(struct grpc_gateway *gateway)

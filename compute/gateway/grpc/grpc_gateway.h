@@ -23,8 +23,13 @@ struct grpc_gateway *grpc_gateway_create(const struct grpc_gateway_options *opti
 /* Takes over an open conn whose bytes are HTTP/2. */
 void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
     void (*closed)(void *context), void *context);
-/* grpc_server_drop_idle(). */
-bool grpc_gateway_drop_idle(struct grpc_gateway *gateway, const char *host);
+/* Closes the connection that has been idle for longest, of that host and tenant (NULL: any). */
+bool grpc_gateway_drop_idle(
+    struct grpc_gateway *gateway, const char *host, const struct tenant *tenant);
+/* Closes a connection of the tenant whose clients hold no delivery. */
+bool grpc_gateway_evict(struct grpc_gateway *gateway, const struct tenant *tenant);
+/* Returns a tenant with a connection from that host, or NULL. */
+const struct tenant *grpc_gateway_tenant_at(struct grpc_gateway *gateway, const char *host);
 /* grpc_server_drop_all(). */
 void grpc_gateway_drop_all(struct grpc_gateway *gateway);
 /* Parked polls are answered empty, GOAWAY, calls get `linger_ms`; `done` when no session is left.

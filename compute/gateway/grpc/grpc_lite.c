@@ -78,6 +78,7 @@ static void sync_run(struct grpc_op *op)
         return;
     grpc_route_release_access_point(op);
     if (!sync_check(request, &change->sync, &refusal)) {
+        op->base.ceiling = CEILING_NONE; /* the request is invalid, whatever its code says */
         grpc_op_refuse(op, &refusal);
         return;
     }

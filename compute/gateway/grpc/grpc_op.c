@@ -14,6 +14,7 @@
 
 #define OP_SPARES_MAX      1024 /* each with up to ARENA_KEPT_BYTES */
 #define OP_USUAL_BYTES     3584 /* of the arena, by a send of 1 KB */
+#define SLOW_SEND_NS       UINT64_C(1000000000) /* a shorter deadline is the client's fault */
 #define OP_ARENA_BYTES_MAX (4u * GRPC_REQUEST_BYTES_MAX)
 
 struct connection {
@@ -23,6 +24,8 @@ struct connection {
     struct sdk sdk;               /* of its last request */
     struct access_source source;
     struct session_connection clients;
+    struct overload_sender sender;
+    uint64_t holding_until_ns; /* see grpc_op_protect() */
     void (*closed)(void *context);
     void *context;
 };
@@ -66,9 +69,76 @@ static bool connection_is_of(const void *context, const void *tenant)
     return ((const struct connection *)context)->tenant == tenant;
 }
 
-static bool connection_drop_idle(struct request *base, const struct tenant *tenant)
+bool grpc_gateway_drop_idle(
+    struct grpc_gateway *gateway, const char *host, const struct tenant *tenant)
 {
-    return grpc_server_drop_idle(grpc_op_of(base)->gateway->server, NULL, connection_is_of, tenant);
+    return !gateway->is_stopping && grpc_server_drop_idle(gateway->server, host,
+                                        tenant == NULL ? NULL : connection_is_of, tenant);
+}
+
+void grpc_op_protect(struct grpc_op *op, uint64_t until_ns)
+{
+    struct connection *connection = op->call == NULL ? NULL : connection_of(op);
+
+    if (connection != NULL)
+        connection->holding_until_ns = u64_max(connection->holding_until_ns, until_ns);
+}
+
+static bool connection_has_tenant(const void *context, UNUSED const void *wanted)
+{
+    return ((const struct connection *)context)->tenant != NULL;
+}
+
+const struct tenant *grpc_gateway_tenant_at(struct grpc_gateway *gateway, const char *host)
+{
+    const struct connection *connection =
+        gateway->is_stopping ? NULL
+                             : (const struct connection *)grpc_server_find(
+                                   gateway->server, host, connection_has_tenant, NULL);
+
+    return connection == NULL ? NULL : connection->tenant;
+}
+
+/* A client that cannot connect again would lose its deliveries, or could not commit. */
+static bool connection_may_go(const void *context, const void *tenant)
+{
+    const struct connection *connection = (const struct connection *)context;
+
+    if (connection->tenant != tenant ||
+        connection->holding_until_ns > env_turn_ns(connection->gateway->env))
+        return false;
+    for (const struct session *session = connection->clients.sessions; session != NULL;
+        session = session->open_next) {
+        if (session->held_count > 0 ||
+            session->busy_until_ns > env_turn_ns(connection->gateway->env))
+            return false;
+    }
+    return true;
+}
+
+bool grpc_gateway_evict(struct grpc_gateway *gateway, const struct tenant *tenant)
+{
+    struct connection *connection =
+        gateway->is_stopping
+            ? NULL
+            : (struct connection *)grpc_server_drop_newest(gateway->server, connection_may_go, tenant);
+
+    if (connection != NULL)
+        tenant_end_connection(gateway->broker, &connection->tenant);
+    return connection != NULL;
+}
+
+static void connection_count_refusal(
+    const struct connection *connection, enum ceiling ceiling, const char *text)
+{
+    if (connection->tenant != NULL)
+        ceilings_hit(
+            connection->gateway->broker->ceilings, connection->tenant->instance, ceiling, text);
+}
+
+void grpc_op_on_shed(void *context, const char *text, bool has_unread_answers)
+{
+    connection_count_refusal((const struct connection *)context, has_unread_answers ? CEILING_OUTPUT : CEILING_REQUEST_BYTES, text);
 }
 
 static void connection_attach(struct request *base, struct session *session)
@@ -105,8 +175,11 @@ static bool op_admit(struct grpc_op *op)
     uint64_t owner = connection->tenant == NULL ? 0 : connection->tenant->instance.value;
 
     connection_group(op, connection);
+    if (op->rpc == &grpc_send_rpc)
+        connection->holding_until_ns = u64_max(
+            connection->holding_until_ns, op->base.begun_ns + TENANT_SENDING_MS * UINT64_C(1000000));
     enum tenant_verdict verdict = tenant_admit(
-        &op->base, &connection->tenant, grpc_call_held_bytes(op->call), op->rpc->is_preferred, why);
+        &op->base, &connection->tenant, grpc_call_held_bytes(op->call), op->rpc->urgency, why);
     if (owner != 0 && (connection->tenant == NULL || connection->tenant->instance.value != owner))
         connection->read_group = 0; /* the connection's instance was deleted */
     if (verdict == TENANT_ADMITTED)
@@ -188,6 +261,12 @@ static void op_on_end(struct grpc_call *call, enum status reason)
 
     if (op->given != NULL)
         grpc_given_end(op->given, call, reason);
+    if (reason == STATUS_TIMEOUT && op->rpc == &grpc_send_rpc &&
+        env_turn_ns(op->gateway->env) > op->base.begun_ns + SLOW_SEND_NS)
+        request_count_refusal(
+            &op->base, CODE_PROXY_TIMEOUT, "a send was not confirmed before its deadline");
+    if (op->output_bytes > 0)
+        sharing_remove(&op->base.broker->output->bytes, op->base.grant.instance, op->output_bytes);
     metering_answered(op->base.broker->metering, op->base.grant.instance, call, op->answered_bytes);
     op->given = NULL;
     op->call = NULL;
@@ -200,6 +279,16 @@ static void op_on_end(struct grpc_call *call, enum status reason)
 
 /* ---- answers --------------------------------------------------------------------------------- */
 
+/* Only the answers with messages count as output. */
+static void count_answer(struct grpc_op *op, size_t size_bytes)
+{
+    op->answered_bytes += size_bytes;
+    if (op->call->method->kind != GRPC_SERVER_STREAM)
+        return;
+    op->output_bytes += size_bytes;
+    sharing_add(&op->base.broker->output->bytes, op->base.grant.instance, size_bytes);
+}
+
 bool grpc_op_send_all(
     struct grpc_op *op, const struct ProtobufCMessage *const *messages, unsigned count)
 {
@@ -207,7 +296,7 @@ bool grpc_op_send_all(
 
     if (op->call == NULL || !grpc_call_send_all(op->call, messages, count, &size_bytes))
         return false;
-    op->answered_bytes += size_bytes;
+    count_answer(op, size_bytes);
     return true;
 }
 
@@ -221,6 +310,8 @@ void grpc_op_finish(struct grpc_op *op, enum grpc_code code, const char *text)
     if (op->call == NULL || op->is_answered)
         return;
     op->is_answered = true;
+    if (code == GRPC_RESOURCE_EXHAUSTED)
+        request_count_refusal(&op->base, CODE_TOO_MANY_REQUESTS, text);
     grpc_call_finish(op->call, code, text);
 }
 
@@ -239,7 +330,7 @@ void grpc_op_answer_packed(struct grpc_op *op, struct bytes message)
     if (op->call == NULL || op->is_answered)
         return;
     grpc_call_send(op->call, message);
-    op->answered_bytes += message.size_bytes;
+    count_answer(op, message.size_bytes);
     grpc_op_finish(op, GRPC_OK, NULL);
 }
 
@@ -290,6 +381,8 @@ void grpc_op_refuse(struct grpc_op *op, const struct refusal *refusal)
 
     if (op->call == NULL || op->is_answered)
         return;
+    if (refusal->code >= CODE_TOO_MANY_REQUESTS)
+        request_count_refusal(&op->base, refusal->code, refusal->text);
     if (op->on_refuse != NULL) {
         void (*later)(struct grpc_op *, const struct refusal *) = op->on_refuse;
 
@@ -326,8 +419,7 @@ static void op_redirect(struct request *base)
 static const struct request_protocol protocol = { .refuse = op_refuse,
     .redirect = op_redirect,
     .release = op_release,
-    .attach = connection_attach,
-    .drop_idle = connection_drop_idle };
+    .attach = connection_attach };
 
 /* ---- begin ----------------------------------------------------------------------------------- */
 
@@ -417,8 +509,17 @@ static void op_authenticate(struct request *base)
 void grpc_op_on_message(struct grpc_call *call, struct bytes message, void *context)
 {
     struct grpc_gateway *gateway = (struct grpc_gateway *)context;
+    const struct grpc_op_rpc *rpc = (const struct grpc_op_rpc *)call->method->data;
+    struct connection *connection = (struct connection *)grpc_call_connection_context(call);
+    const struct env_read_delay delay = gateway->env->read_delay;
 
-    if (gateway->op_count >= gateway->broker->request_limit) {
+    if (delay.behind_ns > 0 && connection->tenant != NULL &&
+        (rpc == &grpc_send_rpc || BUG(gateway->env, overload_refuses_acks)) &&
+        grpc_overload_refuse(gateway, call, message, connection->tenant, &connection->sender))
+        return;
+    if (gateway->op_count >=
+        (rpc->urgency == TENANT_FINISHING ? 2 : 1) * gateway->broker->request_limit) {
+        connection_count_refusal(connection, CEILING_REQUESTS, "too many requests at once");
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many requests at once");
         return;
     }
@@ -428,9 +529,10 @@ void grpc_op_on_message(struct grpc_call *call, struct bytes message, void *cont
 
     op->base.protocol = &protocol;
     op->call = call;
-    op->rpc = (const struct grpc_op_rpc *)call->method->data;
+    op->rpc = rpc;
     op->message = message;
     op->base.begun_ns = now_ns;
+    op->base.waited_ns = delay.waited_ns;
     op->base.until_ns =
         call->deadline_ns > now_ns + margin_ns ? call->deadline_ns - margin_ns : now_ns;
     op->base.has_deadline = call->deadline_ns != 0;

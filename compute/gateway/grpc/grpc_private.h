@@ -4,7 +4,7 @@
  *   begin -> authenticate -> admit -> unpack -> run -> answer -> the call ends -> release */
 #pragma once
 
-#include "compute/broker/request.h"
+#include "compute/broker/tenant.h"
 #include "compute/gateway/grpc/grpc_gateway.h"
 #include "net/grpc/grpc_server.h"
 
@@ -50,9 +50,9 @@ struct grpc_op_rpc {
     /* The access rules of an open stream may have changed: refuses it if it has lost a right. May
      * be NULL. */
     void (*recheck)(struct grpc_op *op);
-    /* Taken up to three quarters of a limit of the node, not half: some clients never finish a
-     * start whose Telemetry was refused, and what is not acknowledged is delivered again. */
-    bool is_preferred;
+    /* Some clients never finish a start whose Telemetry was refused, and what is not acknowledged
+     * is delivered again. */
+    enum tenant_urgency urgency;
     bool is_admin; /* of the service Admin: it needs no client id, and makes no group */
 };
 
@@ -76,6 +76,7 @@ struct grpc_op {
 
     /* private to grpc_op.c */
     uint64_t answered_bytes;
+    uint64_t output_bytes; /* of these, those that count in compute/quota/output.h */
     grpc_op_topic_next on_topic;
     grpc_op_group_next on_group;
     struct grpc_op *prev, *next;
@@ -109,6 +110,10 @@ static inline struct grpc_op *grpc_op_of(struct request *base)
 
 /* For struct grpc_method, whose `data` is the rpc. A whole request: authenticates, then runs. */
 void grpc_op_on_message(struct grpc_call *call, struct bytes message, void *context);
+/* Keeps the op's connection from being closed for another instance until that time. */
+void grpc_op_protect(struct grpc_op *op, uint64_t until_ns);
+/* For `on_shed` of the server's options. */
+void grpc_op_on_shed(void *context, const char *text, bool has_unread_answers);
 /* A stream that was opened: authenticates, then runs without a request. */
 void grpc_op_on_open(struct grpc_call *call, void *context);
 /* request_find_topic() and request_find_group(), with callbacks that take the op. */
@@ -215,3 +220,9 @@ void grpc_members_subscribe(
 void grpc_session_notify(const struct session *session, const struct ProtobufCMessage *command);
 /* All clients of an instance. */
 void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instance);
+
+/* ---- grpc_overload.c ------------------------------------------------------------------------- */
+
+/* Returns true if it has refused the send, because the node is overloaded. */
+bool grpc_overload_refuse(struct grpc_gateway *gateway, struct grpc_call *call,
+    struct bytes message, const struct tenant *tenant, struct overload_sender *sender);

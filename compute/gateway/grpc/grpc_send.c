@@ -210,6 +210,7 @@ static void answer(struct grpc_op *op, const struct produce_op *send)
             grpc_repeat_succeeded(op, send->messages[i].message_id);
     }
     if (first->message_type == META_TOPIC_TRANSACTION) {
+        grpc_op_protect(op, op->base.begun_ns + TENANT_HOLDING_MS * UINT64_C(1000000));
         transaction_id_format(&(struct transaction_id){ send->topic, send->queue, send->offsets[0],
                                   transaction_tag(first->message_id) },
             transaction_id);

@@ -498,7 +498,7 @@ const struct grpc_op_rpc grpc_session_telemetry_rpc = {
     .stop = telemetry_stop,
     .release = telemetry_release,
     .recheck = telemetry_recheck,
-    .is_preferred = true,
+    .urgency = TENANT_URGENT,
 };
 
 static void telemetry_keep(struct telemetry *telemetry, struct bytes message)
@@ -652,4 +652,4 @@ static void goodbye_run(struct grpc_op *op)
 const struct grpc_op_rpc grpc_session_goodbye_rpc = { .request = PB_DESCRIPTOR(
                                                           notify_client_termination_request),
     .run = goodbye_run,
-    .is_preferred = true };
+    .urgency = TENANT_FINISHING };

@@ -34,7 +34,7 @@ const struct grpc_op_rpc grpc_transaction_end_rpc = {
     .request = PB_DESCRIPTOR(end_transaction_request),
     .run = end_run,
     .cancel = transaction_resolve_cancel,
-    .is_preferred = true,
+    .urgency = TENANT_FINISHING,
 };
 
 /* ---- checks ---------------------------------------------------------------------------------- */

@@ -46,11 +46,6 @@ uint64_t remoting_count_clients(const struct remoting *remoting)
     return remoting_clients_count(remoting->clients);
 }
 
-bool remoting_drop_idle(struct remoting *remoting, const char *host)
-{
-    return remoting_peer_drop_idle(remoting, host, NULL);
-}
-
 void remoting_drop_all(struct remoting *remoting)
 {
     struct remoting_peer *peer;
@@ -90,9 +85,8 @@ static void on_finished(struct env_timer *timer)
     if (!is_finished(remoting)) /* a task has begun meanwhile */
         return;
     ASSERT(remoting->request_bytes == 0);
-    ASSERT(remoting->trail_count == 0);
-    ASSERT(remoting->input_bytes == 0);
-    ASSERT(remoting->output_bytes == 0);
+    ASSERT(remoting->trails.total == 0);
+    ASSERT(remoting->input_bytes.total == 0);
     remoting_address_destroy(remoting->address);
     mem_free(remoting->env->mem, remoting->spare_pairs);
     remoting_clients_destroy(remoting->clients);

@@ -30,6 +30,7 @@
 
 struct reach;
 struct remoting;
+struct tenant;
 
 struct remoting *remoting_create(struct broker *broker, const struct reach *reach);
 /* Returns true until the first lookup of the advertised name has ended (remoting_address.h). */
@@ -41,7 +42,11 @@ void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes 
     void (*closed)(void *context), void *context);
 /* Closes the connection of `host` (NULL: any) that has been idle for longest. Returns false if none
  * has been idle for a while. */
-bool remoting_drop_idle(struct remoting *remoting, const char *host);
+bool remoting_drop_idle(struct remoting *remoting, const char *host, const struct tenant *tenant);
+/* Closes a connection of the tenant that has no lock, no delivery and no send on its way. */
+bool remoting_evict(struct remoting *remoting, const struct tenant *tenant);
+/* Returns a tenant with a connection from that host, or NULL. */
+const struct tenant *remoting_tenant_at(const struct remoting *remoting, const char *host);
 /* Ends parked pulls, and closes each connection when its requests are answered. */
 void remoting_drop_all(struct remoting *remoting);
 /* The same, and then frees the gateway. `done` runs from the event loop. */

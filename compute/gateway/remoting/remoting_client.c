@@ -12,15 +12,11 @@
 
 static_assert(REMOTING_ADDRESS_BYTES <= MEMBER_ADDRESS_BYTES_MAX + 1, "a seat has the address");
 
-struct usage {
-    uint64_t client_count, memory_bytes;
-};
-
 struct remoting_clients {
     struct remoting *remoting; /* borrowed */
     struct classic_groups *groups;
     uint64_t heartbeat_count;
-    struct usage total, tenants[COMPUTE_TENANT_SLOTS];
+    struct sharing counts, memory_bytes;
     struct remoting_client *buckets[BUCKET_COUNT]; /* by instance and id */
 };
 
@@ -40,30 +36,19 @@ static struct remoting_client **bucket_of(
 
 /* ---- limits ---------------------------------------------------------------------------------- */
 
-static struct usage *usage_of(struct remoting_clients *clients, struct instance_id instance)
-{
-    return &clients->tenants[instance.value % COMPUTE_TENANT_SLOTS];
-}
-
-static uint64_t share_of(const struct remoting_clients *clients, uint64_t limit)
-{
-    return cluster_view_instance_count(clients->remoting->broker->view) > 1 ? u64_max(limit / 2, 1)
-                                                                            : limit;
-}
-
 /* Accounts for a change of the client's memory use. Returns false if the limit forbids it. */
 static bool resize(const struct remoting_client *client, size_t old_bytes, size_t new_bytes)
 {
     struct remoting_clients *clients = clients_of(client);
-    struct usage *own = usage_of(clients, client->instance);
-    uint64_t total_bytes = clients->total.memory_bytes - old_bytes + new_bytes;
-    uint64_t own_bytes = own->memory_bytes - old_bytes + new_bytes;
+    struct sharing *memory = &clients->memory_bytes;
 
-    if (new_bytes > old_bytes && (total_bytes > REMOTING_CLIENT_BYTES_MAX ||
-                                     own_bytes > share_of(clients, REMOTING_CLIENT_BYTES_MAX)))
+    if (new_bytes > old_bytes &&
+        !sharing_admits(clients->remoting->broker->view,
+            sharing_use(memory, client->instance, REMOTING_CLIENT_BYTES_MAX),
+            new_bytes - old_bytes))
         return false;
-    clients->total.memory_bytes = total_bytes;
-    own->memory_bytes = own_bytes;
+    sharing_remove(memory, client->instance, old_bytes);
+    sharing_add(memory, client->instance, new_bytes);
     return true;
 }
 
@@ -253,8 +238,7 @@ void remoting_client_on_close(struct remoting_peer *peer, bool is_by_client)
     (void)set_producers(client, NULL, 0);
     struct remoting_client **bucket = bucket_of(clients, client->instance, client->id);
     DL_DELETE(*bucket, client);
-    clients->total.client_count--;
-    usage_of(clients, client->instance)->client_count--;
+    sharing_remove(&clients->counts, client->instance, 1);
     mem_free(peer->remoting->env->mem, client);
     peer->client = NULL;
 }
@@ -263,14 +247,13 @@ static struct remoting_client *create_client(struct remoting_op *op, struct byte
 {
     struct remoting_clients *clients = op->remoting->clients;
     struct instance_id instance = op->base.grant.instance;
-    struct usage *own = usage_of(clients, instance);
     uint64_t limit = op->base.broker->config->client_limit;
+    char why[TENANT_TEXT_BYTES];
 
-    if (clients->total.client_count >= limit || own->client_count >= share_of(clients, limit)) {
-        remoting_op_refuse(op, REMOTING_SYSTEM_BUSY,
-            "too many clients on this node: its client-limit is %llu, and one of several instances "
-            "may use half of that",
-            (unsigned long long)limit);
+    const struct fair_use use = sharing_use(&clients->counts, instance, limit);
+    if (!sharing_admits(op->base.broker->view, use, 1)) {
+        tenant_explain(&op->base, CEILING_CLIENTS, "client-limit", use, why);
+        remoting_op_refuse(op, REMOTING_SYSTEM_BUSY, "too many clients on this node: %s", why);
         return NULL;
     }
     struct remoting_client *client =
@@ -281,8 +264,7 @@ static struct remoting_client *create_client(struct remoting_op *op, struct byte
     client->instance = instance;
     client->peer = op->peer;
     client->first_heartbeat = clients->heartbeat_count + 1;
-    clients->total.client_count++;
-    own->client_count++;
+    sharing_add(&clients->counts, instance, 1);
     return op->peer->client = client;
 }
 
@@ -434,7 +416,7 @@ struct remoting_clients *remoting_clients_create(struct remoting *remoting)
 
 uint64_t remoting_clients_count(const struct remoting_clients *clients)
 {
-    return clients->total.client_count;
+    return clients->counts.total;
 }
 
 void remoting_clients_stop(struct remoting_clients *clients)
@@ -444,8 +426,8 @@ void remoting_clients_stop(struct remoting_clients *clients)
 
 void remoting_clients_destroy(struct remoting_clients *clients)
 {
-    ASSERT(clients->total.client_count == 0);
-    ASSERT(clients->total.memory_bytes == 0);
+    ASSERT(clients->counts.total == 0);
+    ASSERT(clients->memory_bytes.total == 0);
     classic_groups_destroy(clients->groups);
     mem_free(clients->remoting->env->mem, clients);
 }

@@ -5,7 +5,7 @@
 #include "compute/gateway/remoting/remoting_heartbeat.h"
 #include "compute/gateway/remoting/remoting_client.h"
 
-/* The memory limit for all clients of a node. With several instances, each may use half of it. */
+/* The memory limit for all clients of a node. */
 #define REMOTING_CLIENT_BYTES_MAX (128u << 20)
 
 /* A client with several threads can send an outdated heartbeat after a newer one. */

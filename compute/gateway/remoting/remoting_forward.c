@@ -25,8 +25,7 @@
 
 struct remoting_forward {
     struct remoting *remoting; /* borrowed */
-    size_t held_bytes;
-    size_t share_bytes[COMPUTE_TENANT_SLOTS];
+    struct sharing held_bytes;
 };
 
 /* One question to all other compute nodes. */
@@ -238,11 +237,6 @@ static void survey_start(struct remoting *remoting, struct survey *survey,
 
 /* ---- a trip ---------------------------------------------------------------------------------- */
 
-static size_t *share_of(struct remoting_forward *forward, struct instance_id instance)
-{
-    return &forward->share_bytes[instance.value % COMPUTE_TENANT_SLOTS];
-}
-
 /* A survey can outlast the call to the client, because the first good answer starts that. */
 static void trip_settle(struct trip *trip)
 {
@@ -250,8 +244,7 @@ static void trip_settle(struct trip *trip)
 
     if (trip->done != NULL || trip->is_surveying)
         return;
-    forward->held_bytes -= trip->held_bytes;
-    *share_of(forward, trip->head.instance) -= trip->held_bytes;
+    sharing_remove(&forward->held_bytes, trip->head.instance, trip->held_bytes);
     mem_free(forward->remoting->env->mem, trip);
     remoting_task_end(forward->remoting);
 }
@@ -392,9 +385,9 @@ static struct trip *trip_begin(struct remoting_forward *forward, struct instance
 {
     struct env *env = forward->remoting->env;
     size_t held_bytes = size_bytes + TRIP_BYTES;
+    const struct fair_use use = sharing_use(&forward->held_bytes, instance, HELD_BYTES_MAX);
 
-    if (forward->held_bytes + held_bytes > HELD_BYTES_MAX ||
-        *share_of(forward, instance) + held_bytes > SHARE_BYTES_MAX)
+    if (!fair_share_admits(use, held_bytes) || use.own + held_bytes > SHARE_BYTES_MAX)
         size_bytes = held_bytes = 0;
     struct trip *trip = (struct trip *)mem_alloc(env->mem, sizeof(*trip) + size_bytes);
     trip->forward = forward;
@@ -402,8 +395,7 @@ static struct trip *trip_begin(struct remoting_forward *forward, struct instance
     trip->until_ns = u64_min(until_ns, env_now_ns(env) + CALL_MS_MAX * MS);
     trip->held_bytes = held_bytes;
     trip->size_bytes = size_bytes;
-    forward->held_bytes += held_bytes;
-    *share_of(forward, instance) += held_bytes;
+    sharing_add(&forward->held_bytes, instance, held_bytes);
     sm_init(&trip->sm, trip_states, ARRAY_COUNT(trip_states), STARTING);
     remoting_task_begin(forward->remoting);
     env_defer(env, &trip->req, trip_on_start);
@@ -643,6 +635,6 @@ void remoting_forward_stop(struct remoting_forward *forward)
 
 void remoting_forward_destroy(struct remoting_forward *forward)
 {
-    ASSERT(forward->held_bytes == 0);
+    ASSERT(forward->held_bytes.total == 0);
     mem_free(forward->remoting->env->mem, forward);
 }

@@ -10,6 +10,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/admin/remoting_unserved.h"
 #include "compute/gateway/remoting/remoting_route.h"
+#include "compute/gateway/remoting/remoting_send.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
 #include "compute/gateway/remoting/buffer/remoting_buffer.h"
 #include "net/json.h"
@@ -148,6 +149,12 @@ bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const c
     (void)vsnprintf(remark, sizeof(remark), format, arguments);
     va_end(arguments);
     remoting_buffer_note_refusal(op, code, remark);
+    request_count_refusal(&op->base,
+        code == REMOTING_SYSTEM_BUSY || code == REMOTING_SERVICE_NOT_AVAILABLE ||
+                code == REMOTING_FLOW_CONTROL
+            ? CODE_TOO_MANY_REQUESTS
+            : CODE_BAD_REQUEST,
+        remark);
     op->base.broker->metrics->remoting_refused_count +=
         code != REMOTING_QUERY_NOT_FOUND && code != REMOTING_PULL_NOT_FOUND;
     if (remoting_errors_withhold(op, &code, remark)) {
@@ -162,6 +169,9 @@ bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const c
 
 static bool refuse_timeout(struct remoting_op *op)
 {
+    /* A tool's request may be waiting for a client, which is no fault of the cluster. */
+    if ((op->call->flags & (REMOTING_CALL_SEND | REMOTING_CALL_GROUP | REMOTING_CALL_LAST)) != 0)
+        op->base.ceiling = CEILING_UNAVAILABLE;
     return remoting_op_refuse(op, REMOTING_SYSTEM_ERROR, "%s",
         is_send(op) ? "not confirmed in time: the message may or may not have been stored"
                     : "not confirmed in time: the request may or may not have taken effect");
@@ -210,16 +220,19 @@ static void on_refuse(struct request *base, const struct refusal *refusal)
     struct remoting_op *op = remoting_op_of(base);
 
     /* The broker's text advises a retry with the same id, which only helps a gRPC client. */
-    if (refusal->code == CODE_MASTER_PERSISTENCE_TIMEOUT)
+    if (refusal->code == CODE_MASTER_PERSISTENCE_TIMEOUT) {
         (void)refuse_timeout(op);
-    else
-        remoting_op_refuse(op,
-            op->refusal_code != REMOTING_SUCCESS ? op->refusal_code : code_of(op, refusal->code),
-            "%s", refusal->text);
+        return;
+    }
+    request_count_refusal(base, refusal->code, refusal->text);
+    remoting_op_refuse(op,
+        op->refusal_code != REMOTING_SUCCESS ? op->refusal_code : code_of(op, refusal->code), "%s",
+        refusal->text);
 }
 
 static void on_redirect(struct request *base)
 {
+    base->ceiling = CEILING_NONE;
     remoting_op_refuse(remoting_op_of(base), REMOTING_SERVICE_NOT_AVAILABLE,
         "this node is shutting down: nothing happened, try again");
 }
@@ -229,17 +242,9 @@ static void on_attach(UNUSED struct request *base, UNUSED struct session *sessio
 {
 }
 
-static bool on_drop_idle(struct request *base, const struct tenant *tenant)
-{
-    return tenant->connection_count > 1 &&
-           remoting_peer_drop_idle(remoting_op_of(base)->remoting, NULL, tenant);
-}
-
-static const struct request_protocol protocol = { .refuse = on_refuse,
-    .redirect = on_redirect,
-    .release = op_release,
-    .attach = on_attach,
-    .drop_idle = on_drop_idle };
+static const struct request_protocol protocol = {
+    .refuse = on_refuse, .redirect = on_redirect, .release = op_release, .attach = on_attach
+};
 
 /* ---- helpers --------------------------------------------------------------------------------- */
 
@@ -295,21 +300,25 @@ void remoting_op_confirm(struct remoting_op *op, remoting_op_next next)
 }
 
 /* The op's own memory is left out, so that an op is never refused for its size alone. */
-bool remoting_op_reserve(struct remoting_op *op, size_t size_bytes)
+static bool reserve_at_node(struct remoting_op *op, size_t size_bytes)
 {
     struct remoting *remoting = op->remoting;
 
     if (remoting->request_bytes - op->counted_bytes >= op->base.broker->config->request_bytes &&
-        !remoting_buffer_takes(op))
+        !remoting_buffer_takes(op)) {
+        op->base.ceiling = CEILING_REQUEST_BYTES;
         return remoting_op_refuse(op, busy_code(op),
             "this node's memory for requests is used up (request-bytes): try again");
+    }
     op->counted_bytes += size_bytes;
     remoting->request_bytes += size_bytes;
-    if (op->base.tenant != NULL) {
-        op->base.tenant_bytes += size_bytes;
-        op->base.tenant->request_bytes += size_bytes;
-    }
     return true;
+}
+
+bool remoting_op_reserve(struct remoting_op *op, size_t size_bytes)
+{
+    tenant_add_bytes(&op->base, size_bytes);
+    return reserve_at_node(op, size_bytes);
 }
 
 bool remoting_op_count_change(struct remoting *remoting, struct instance_id instance)
@@ -374,26 +383,49 @@ static bool outlasts_client(const struct remoting_op *op)
            BUG(op->remoting->env, gone_client_served);
 }
 
+void remoting_op_protect(struct remoting_op *op, uint64_t ms)
+{
+    op->origin->holding_until_ns =
+        u64_max(op->origin->holding_until_ns, env_turn_ns(op->remoting->env) + ms * NS_PER_MS);
+}
+
+static enum tenant_urgency urgency_of(const struct remoting_op *op)
+{
+    if ((op->call->flags & REMOTING_CALL_LAST) != 0)
+        return TENANT_FINISHING;
+    return (op->call->flags & REMOTING_CALL_URGENT) != 0 ? TENANT_URGENT : TENANT_USUAL;
+}
+
+static bool has_too_many(const struct remoting_op *op)
+{
+    uint32_t factor = urgency_of(op) == TENANT_FINISHING ? 2 : 1;
+
+    return op->origin->op_count > factor * REMOTING_REQUESTS_MAX ||
+           op->remoting->op_count > factor * op->base.broker->request_limit;
+}
+
 static void op_run(struct remoting_op *op)
 {
     struct remoting_peer *peer = op->origin;
     struct broker *broker = op->base.broker;
     bool is_new = peer->tenant == NULL;
+    /* The header counts twice, because the check of the signature has copied its fields. */
+    size_t size_bytes = 2 * op->frame_bytes - op->frame.body.size_bytes + OP_BYTES / 4;
     char why[TENANT_TEXT_BYTES];
 
     if ((op->peer == NULL || peer->is_gone) && !outlasts_client(op)) {
         op_finish(op);
         return;
     }
-    if ((peer->op_count > REMOTING_REQUESTS_MAX ||
-            op->remoting->op_count > broker->request_limit) &&
-        !remoting_buffer_takes(op)) {
+    if (has_too_many(op) && !remoting_buffer_takes(op)) {
+        op->base.ceiling = CEILING_REQUESTS;
         remoting_op_refuse(op, busy_code(op),
             "too many requests are in flight: %u are allowed for a connection, and %u for a node",
             REMOTING_REQUESTS_MAX, broker->request_limit);
         return;
     }
-    enum tenant_verdict verdict = tenant_admit(&op->base, &peer->tenant, 0, false, why);
+    enum tenant_verdict verdict =
+        tenant_admit(&op->base, &peer->tenant, size_bytes, urgency_of(op), why);
     if (verdict != TENANT_ADMITTED &&
         !(verdict == TENANT_TOO_MANY_REQUESTS && remoting_buffer_takes(op))) {
         peer->is_ending |= verdict == TENANT_TOO_MANY_CONNECTIONS;
@@ -418,8 +450,9 @@ static void op_run(struct remoting_op *op)
         peer->is_producer = is_send(op);
         remoting_peer_on_admitted(peer);
     }
-    /* The header counts twice, because the check of the signature has copied its fields. */
-    if (remoting_op_reserve(op, 2 * op->frame_bytes - op->frame.body.size_bytes + OP_BYTES / 4) &&
+    if ((op->call->flags & (REMOTING_CALL_HOLDS | REMOTING_CALL_SEND)) != 0)
+        remoting_op_protect(op, is_send(op) ? TENANT_SENDING_MS : TENANT_HOLDING_MS);
+    if (reserve_at_node(op, size_bytes) &&
         ((op->call->flags & REMOTING_CALL_BASIC) != 0 ||
             request_has_format(&op->base, FORMAT_CLASSIC, "clients of the classic protocol")))
         op->call->run(op);
@@ -494,6 +527,9 @@ static void op_authenticate(struct remoting_op *op)
 
 static void refuse_cut(struct remoting_op *op, enum remoting_cut cut)
 {
+    if (cut == REMOTING_CUT_NO_MEMORY && op->origin->tenant != NULL)
+        ceilings_hit(op->base.broker->ceilings, op->origin->tenant->instance, CEILING_REQUEST_BYTES,
+            "the memory for incomplete requests is used up");
     if (cut == REMOTING_CUT_NO_MEMORY)
         remoting_op_refuse(op, busy_code(op),
             "this node's memory for incomplete requests is used up (request-bytes): try again");
@@ -521,6 +557,7 @@ static void op_start(struct remoting_op *op, struct remoting_peer *peer)
     base->protocol = &protocol;
     base->connection = peer->id;
     base->begun_ns = env_turn_ns(remoting->env);
+    base->waited_ns = remoting->env->read_delay.waited_ns;
     base->until_ns = base->begun_ns + (op->call->timeout_ms - ANSWER_MARGIN_MS) * NS_PER_MS;
     base->has_deadline = true;
     base->may_create_group = (op->call->flags & REMOTING_CALL_GROUP) != 0;
@@ -618,6 +655,36 @@ void remoting_op_drop_ahead(struct remoting_peer *peer, struct remoting_op_ahead
         op_discard(peer->remoting->env->mem, ahead->ops[ahead->next++]);
 }
 
+/* Sends that nobody would repeat are only slowed down, by TCP. Go does not mark its one-way sends.
+ * Consumers need their retries, and a requester waits for its reply. */
+static bool is_overloading(struct remoting_op *op)
+{
+    struct remoting_peer *peer = op->origin;
+    struct bytes fields[REMOTING_SEND_FIELD_COUNT];
+    int64_t born_ms = 0;
+
+    if (op->call->run != remoting_send || peer->tenant == NULL || peer->buffer != NULL ||
+        outlasts_client(op))
+        return false;
+    remoting_send_fields(&op->frame, fields);
+    struct bytes topic = fields[REMOTING_SEND_TOPIC];
+    if (topic.size_bytes == 0 || topic.base[0] == '%')
+        return false;
+    if (!remoting_parse_i64(fields[REMOTING_SEND_BORN_TIME], &born_ms) || born_ms < 0)
+        born_ms = 0;
+    return tenant_is_overloading(op->base.broker, peer->tenant, &peer->sender, (uint64_t)born_ms);
+}
+
+static void refuse_overload(struct remoting_op *op)
+{
+    struct remoting_out answer;
+
+    op->base.broker->metrics->remoting_refused_count++;
+    remoting_out_init(&answer, REMOTING_FLOW_CONTROL);
+    answer.remark = BYTES_LITERAL(TENANT_OVERLOAD_TEXT);
+    remoting_op_answer(op, &answer);
+}
+
 bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame, enum remoting_cut cut,
     struct remoting_op_ahead *ahead)
 {
@@ -635,7 +702,10 @@ bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame, enum remo
         return true;
     }
     op_start(op, peer);
-    if (cut == REMOTING_WHOLE)
+    peer->is_overloading = peer->remoting->env->read_delay.behind_ns > 0 && is_overloading(op);
+    if (peer->is_overloading)
+        refuse_overload(op);
+    else if (cut == REMOTING_WHOLE)
         op_authenticate(op);
     else
         refuse_cut(op, cut);

@@ -26,12 +26,14 @@ struct remoting_op;
 typedef void (*remoting_op_next)(struct remoting_op *op);
 
 /* Flags of a call. */
-#define REMOTING_CALL_SEND  1u  /* its refusals use the codes of a send */
-#define REMOTING_CALL_BASIC 2u  /* it works below format 14 too */
-#define REMOTING_CALL_GROUP 4u  /* it creates a missing group */
-#define REMOTING_CALL_OPEN  8u  /* it also runs without credentials, as `is_stranger` */
-#define REMOTING_CALL_LAST  16u /* it also runs if its client is gone */
-#define REMOTING_CALL_QUIET 32u /* Go sends it one-way, but does not mark it so */
+#define REMOTING_CALL_SEND   1u   /* its refusals use the codes of a send */
+#define REMOTING_CALL_BASIC  2u   /* it works below format 14 too */
+#define REMOTING_CALL_GROUP  4u   /* it creates a missing group */
+#define REMOTING_CALL_OPEN   8u   /* it also runs without credentials, as `is_stranger` */
+#define REMOTING_CALL_LAST   16u  /* it also runs if its client is gone */
+#define REMOTING_CALL_QUIET  32u  /* Go sends it one-way, but does not mark it so */
+#define REMOTING_CALL_HOLDS  64u  /* its client then holds locks or deliveries */
+#define REMOTING_CALL_URGENT 128u /* its client cannot work without it */
 
 struct remoting_call {
     remoting_op_next run;
@@ -150,3 +152,5 @@ MUST_USE bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame,
     enum remoting_cut cut, struct remoting_op_ahead *ahead);
 /* Calls the `hurry` of each op of the connection. */
 void remoting_op_hurry_all(struct remoting_peer *peer);
+/* Keeps the op's connection from being closed for another instance during that time. */
+void remoting_op_protect(struct remoting_op *op, uint64_t ms);

@@ -96,12 +96,24 @@ static void wake_by(struct remoting_peer *peer, uint64_t at_ns)
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
+void remoting_peer_expect_output(struct remoting_peer *peer, size_t size_bytes, bool is_expected)
+{
+    struct sharing *output = &peer->remoting->broker->output->bytes;
+
+    if (is_expected) {
+        peer->output_bytes += size_bytes;
+        sharing_add(output, peer->account, size_bytes);
+    } else {
+        peer->output_bytes -= size_bytes;
+        sharing_remove(output, peer->account, size_bytes);
+    }
+}
+
 static void output_free_first(struct remoting_peer *peer)
 {
     struct remoting_output *first = peer->output;
 
-    peer->output_bytes -= first->size_bytes;
-    peer->remoting->output_bytes -= first->size_bytes;
+    remoting_peer_expect_output(peer, first->size_bytes, false);
     DL_DELETE(peer->output, first);
     mem_free(peer->remoting->env->mem, first);
 }
@@ -134,8 +146,7 @@ static void output_add(struct remoting_peer *peer, struct bytes head, struct byt
     if (peer->output == NULL)
         peer->wrote_ns = env_turn_ns(peer->remoting->env);
     DL_APPEND(peer->output, output);
-    peer->output_bytes += size_bytes;
-    peer->remoting->output_bytes += size_bytes;
+    remoting_peer_expect_output(peer, size_bytes, true);
     output_flush(peer);
     wake_by(peer, deadline_ns(peer));
 }
@@ -168,25 +179,18 @@ void remoting_peer_write(struct remoting_peer *peer, const struct remoting_out *
         metering_outbound(remoting->broker->metering, peer->grant.instance, size_bytes);
 }
 
-/* When the node's memory for answers is used up, only clients that read at once get messages. */
+/* When the instance's memory for answers is short, only clients that read at once get messages. */
 bool remoting_peer_is_congested(const struct remoting_peer *peer)
 {
-    const struct remoting *remoting = peer->remoting;
-
     return peer->is_closing || peer->is_gone || peer->output_bytes > REMOTING_UNREAD_BYTES ||
-           (remoting->output_bytes > remoting->broker->config->request_bytes &&
-               (peer->output_bytes > 0 || !conn_is_writable(peer->conn)));
+           ((peer->output_bytes > 0 || !conn_is_writable(peer->conn)) &&
+               output_is_short(peer->remoting->broker->output, peer->account));
 }
 
-void remoting_peer_expect_output(struct remoting_peer *peer, size_t size_bytes, bool is_expected)
+bool remoting_peer_is_full(const struct remoting_peer *peer)
 {
-    if (is_expected) {
-        peer->output_bytes += size_bytes;
-        peer->remoting->output_bytes += size_bytes;
-    } else {
-        peer->output_bytes -= size_bytes;
-        peer->remoting->output_bytes -= size_bytes;
-    }
+    return remoting_peer_is_congested(peer) ||
+           output_is_overrun(peer->remoting->broker->output, peer->account);
 }
 
 /* ---- requests to the client ------------------------------------------------------------------ */
@@ -256,7 +260,8 @@ static void input_resize(struct remoting_peer *peer, size_t capacity)
 {
     struct remoting *remoting = peer->remoting;
 
-    remoting->input_bytes = remoting->input_bytes - peer->input_capacity + capacity;
+    sharing_remove(&remoting->input_bytes, peer->account, peer->input_capacity);
+    sharing_add(&remoting->input_bytes, peer->account, capacity);
     peer->input_capacity = capacity;
     if (capacity > 0) {
         peer->input = (uint8_t *)mem_realloc(remoting->env->mem, peer->input, capacity);
@@ -279,13 +284,19 @@ static void input_add(struct remoting_peer *peer, struct bytes data)
     peer->input_bytes = needed_bytes;
 }
 
-/* Incomplete frames may use a quarter of request-bytes, and strangers only half of that. */
-static bool is_memory_short(const struct remoting_peer *peer)
+/* An instance's incomplete frames may use a quarter of request-bytes, and all strangers' an eighth.
+ * The connection's own are left out, so that a frame is never refused for its size alone. */
+static bool is_memory_short(const struct remoting_peer *peer, size_t frame_bytes)
 {
     const struct remoting *remoting = peer->remoting;
-    uint64_t limit_bytes = remoting->broker->config->request_bytes / (is_stranger(peer) ? 8 : 4);
+    struct fair_use use = sharing_use(&remoting->input_bytes, peer->account,
+        remoting->broker->config->request_bytes / (is_stranger(peer) ? 4 : 2));
 
-    return remoting->input_bytes - peer->input_capacity > limit_bytes;
+    use.total -= peer->input_capacity;
+    use.own -= peer->input_capacity;
+    if (is_stranger(peer))
+        use.own = use.total;
+    return !fair_share_admits(use, frame_bytes);
 }
 
 /* Handles the first frame of `rest`, if enough of it is there. Returns the bytes that it has
@@ -304,20 +315,21 @@ static size_t read_frame(
     if (prefix.frame_bytes > REMOTING_REQUEST_BYTES_MAX)
         cut = REMOTING_CUT_TOO_LARGE;
     else if (prefix.frame_bytes > u64_max(rest.size_bytes, SMALL_FRAME_BYTES) &&
-             is_memory_short(peer))
+             is_memory_short(peer, prefix.frame_bytes))
         cut = REMOTING_CUT_NO_MEMORY;
     size_t used_bytes =
         cut == REMOTING_WHOLE ? prefix.frame_bytes : REMOTING_PREFIX_BYTES + prefix.header_bytes;
     if (used_bytes > rest.size_bytes) {
         /* Not even the header fits, so the request cannot be answered. */
-        peer->is_ending =
-            cut != REMOTING_WHOLE && used_bytes > SMALL_FRAME_BYTES && is_memory_short(peer);
+        peer->is_ending = cut != REMOTING_WHOLE && used_bytes > SMALL_FRAME_BYTES &&
+                          is_memory_short(peer, used_bytes);
         return 0;
     }
     peer->active_ns = env_turn_ns(peer->remoting->env);
     peer->frame_ns = 0;
     peer->skip_bytes = prefix.frame_bytes - used_bytes;
-    if (peer->grant.user.value != 0) /* A stranger cannot cause work for several frames. */
+    /* A stranger cannot cause work for several frames, and a refusal needs no signature. */
+    if (peer->grant.user.value != 0 && !peer->is_overloading)
         remoting_op_read_ahead(peer, rest, SMALL_FRAME_BYTES, ahead);
     if (!remoting_op_begin(peer, bytes_make(rest.base, used_bytes), cut, ahead))
         peer->is_ending = true;
@@ -435,7 +447,18 @@ static void on_drain(UNUSED struct conn *conn, void *context)
 
 void remoting_peer_on_admitted(struct remoting_peer *peer)
 {
-    if (!peer->is_closing && cluster_view_instance_count(peer->remoting->broker->view) > 1)
+    struct remoting *remoting = peer->remoting;
+    struct sharing *const tables[] = { &remoting->input_bytes, &remoting->broker->output->bytes,
+        &remoting->trails };
+    const uint64_t amounts[] = { peer->input_capacity, peer->output_bytes,
+        remoting_trail_count(peer) };
+
+    for (size_t i = 0; i < ARRAY_COUNT(tables); i++) {
+        sharing_remove(tables[i], peer->account, amounts[i]);
+        sharing_add(tables[i], peer->grant.instance, amounts[i]);
+    }
+    peer->account = peer->grant.instance;
+    if (!peer->is_closing)
         conn_read_group(peer->conn, compute_read_group(peer->grant.instance, peer->is_producer));
 }
 
@@ -509,8 +532,7 @@ void remoting_peer_end(struct remoting_peer *peer)
 }
 
 /* A consumer that has parked no pull at the moment still has its place in a group to lose. */
-bool remoting_peer_drop_idle(
-    struct remoting *remoting, const char *host, const struct tenant *tenant)
+bool remoting_drop_idle(struct remoting *remoting, const char *host, const struct tenant *tenant)
 {
     uint64_t host_hash = checksum_xxh3(bytes_from_text(host));
     struct remoting_peer *peer, *oldest = NULL;
@@ -528,6 +550,34 @@ bool remoting_peer_drop_idle(
         return false;
     tenant_end_connection(remoting->broker, &oldest->tenant);
     peer_close(oldest, 0);
+    return true;
+}
+
+const struct tenant *remoting_tenant_at(const struct remoting *remoting, const char *host)
+{
+    uint64_t host_hash = checksum_xxh3(bytes_from_text(host));
+    const struct remoting_peer *peer = remoting->peers;
+
+    while (peer != NULL && (peer->tenant == NULL || peer->host_hash != host_hash))
+        peer = peer->next;
+    return peer == NULL ? NULL : peer->tenant;
+}
+
+bool remoting_evict(struct remoting *remoting, const struct tenant *tenant)
+{
+    struct remoting_peer *peer, *newest = NULL;
+
+    DL_FOREACH(remoting->peers, peer)
+    {
+        if (peer->tenant == tenant && !peer->is_closing && !peer->is_reading &&
+            peer->buffer == NULL && peer->busy_bytes == 0 && peer->input_bytes == 0 &&
+            env_turn_ns(remoting->env) >= peer->holding_until_ns)
+            newest = peer;
+    }
+    if (newest == NULL)
+        return false;
+    tenant_end_connection(remoting->broker, &newest->tenant);
+    peer_close(newest, 0);
     return true;
 }
 

@@ -30,10 +30,9 @@ struct remoting {
 
     /* private */
     uint32_t op_count, task_count;
-    uint32_t trail_count;                      /* of all connections */
+    struct sharing trails;                     /* of all connections */
     uint64_t request_bytes;                    /* of all ops */
-    uint64_t input_bytes;                      /* of incomplete frames */
-    uint64_t output_bytes;                     /* of answers that wait for their clients */
+    struct sharing input_bytes;                /* of incomplete frames */
     uint64_t changes_ns[COMPUTE_TENANT_SLOTS]; /* an instance has used its rate until then */
     uint64_t unreachable_count;                /* routes that named a loopback address in vain */
     void (*done)(void *context);               /* set while the gateway closes */
@@ -84,8 +83,11 @@ struct remoting_peer {
     struct tenant *tenant;
     struct remoting_op *ops;
     uint32_t op_count, stranger_count;
-    uint64_t busy_bytes; /* of its ops that do not wait for messages */
-    bool is_producer;    /* its first request was a send */
+    uint64_t busy_bytes;       /* of its ops that do not wait for messages */
+    bool is_producer;          /* its first request was a send */
+    uint64_t holding_until_ns; /* so long its client may hold a lock or a delivery, or be sending */
+    struct overload_sender sender;
+    bool is_overloading; /* its last send was refused for that */
 
     /* private to remoting_peer.c */
     struct conn *conn; /* NULL: closed */
@@ -94,6 +96,7 @@ struct remoting_peer {
     size_t skip_bytes; /* the rest of a frame that was refused */
     struct remoting_output *output;
     size_t output_bytes;
+    struct instance_id account; /* for which its buffers and trails count; 0: a stranger */
     struct remoting_peer_call *calls;
     int32_t opaque;
     uint64_t active_ns; /* when a frame was last read */
@@ -127,6 +130,8 @@ void remoting_peer_call(struct remoting_peer *peer, const struct remoting_out *r
     struct remoting_peer_call *call);
 /* Returns true if the client has so much to read that it should get no more messages now. */
 bool remoting_peer_is_congested(const struct remoting_peer *peer);
+/* Returns true if a pull's messages should not be sent, for that reason or for lack of memory. */
+bool remoting_peer_is_full(const struct remoting_peer *peer);
 
 /* Counts an answer that is not ready to be written as unread output, or takes it back. */
 void remoting_peer_expect_output(struct remoting_peer *peer, size_t size_bytes, bool is_expected);
@@ -141,6 +146,3 @@ void remoting_peer_on_op_end(struct remoting_peer *peer);
 void remoting_peer_on_admitted(struct remoting_peer *peer);
 /* Stops reading. The connection closes when its requests are answered. */
 void remoting_peer_end(struct remoting_peer *peer);
-/* Closes the connection that has been idle for longest, of that host and tenant (NULL: any). */
-bool remoting_peer_drop_idle(
-    struct remoting *remoting, const char *host, const struct tenant *tenant);

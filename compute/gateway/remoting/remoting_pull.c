@@ -98,7 +98,7 @@ static void answer_messages(struct remoting_op *op, const struct shard_pull *pul
     }
     if (!may_pull(op))
         return;
-    if (topic == NULL || op->peer == NULL || remoting_peer_is_congested(op->peer)) {
+    if (topic == NULL || op->peer == NULL || remoting_peer_is_full(op->peer)) {
         answer_init(&answer, REMOTING_PULL_RETRY_IMMEDIATELY, pull, pull->offset);
         remoting_op_answer(op, &answer);
         return;
@@ -108,6 +108,7 @@ static void answer_messages(struct remoting_op *op, const struct shard_pull *pul
     const struct remoting_delivery delivery = remoting_deliver_from(op->origin, topic);
     metering_received(
         broker->metering, topic->id, pull->group, pull->messages, pull->message_count);
+    remoting_op_protect(op, TENANT_HOLDING_MS);
     remoting_trail_after_pull(op, topic, pull->next_offset);
     answer_init(&answer, REMOTING_SUCCESS, pull, pull->next_offset);
     answer.remark = BYTES_LITERAL("FOUND");

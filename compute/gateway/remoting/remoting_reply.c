@@ -44,6 +44,8 @@ static void on_pushed(void *context, enum status status, const struct remoting_o
             "the requester \"%.*s\" refused the reply: %.*s", REMOTING_TEXT(reply->requester),
             REMOTING_TEXT(response->remark));
     } else {
+        if (status == STATUS_OVERLOAD)
+            op->base.ceiling = CEILING_BUSY;
         (void)remoting_op_refuse(op, REMOTING_SYSTEM_ERROR, "the requester \"%.*s\" %s",
             REMOTING_TEXT(reply->requester), remoting_forward_explain(status));
     }

@@ -38,6 +38,8 @@ static bool finish(struct produce_op *produce)
     if (produce->status == STATUS_OK)
         return true;
     if (produce->status == STATUS_FULL && produce->is_instance_full)
+        request->ceiling = CEILING_NONE; /* the storage limit has its own finding */
+    if (produce->status == STATUS_FULL && produce->is_instance_full)
         request_refuse_with(request, CODE_TOO_MANY_REQUESTS,
             "storage limit: retries and dead letters have used up the reserve above the instance's "
             "limit; `tidectl instance update --max-storage` changes the limit");

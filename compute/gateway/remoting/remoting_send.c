@@ -188,6 +188,8 @@ static struct bytes write_ids(const struct remoting_send *send, char *out)
     const struct produce_op *produce = &send->produce;
     struct remoting_host host = remoting_store_host(send->op->origin);
     bool is_half = send->messages[0].message_type == META_TOPIC_TRANSACTION;
+    if (is_half)
+        remoting_op_protect(send->op, TENANT_HOLDING_MS);
     bool is_timer = (produce->first_offset & SHARD_TIMER_BIT) != 0;
     struct remoting_place place =
         remoting_place_of(is_half ? topic_half(produce->topic) : produce->topic,

@@ -74,8 +74,16 @@ static struct remoting_trail *trail_find(const struct remoting_peer *peer, uint6
 
 static bool is_full(const struct remoting_peer *peer)
 {
+    const struct remoting *remoting = peer->remoting;
+
     return HASH_COUNT(peer->trails) >= PEER_TRAILS_MAX ||
-           peer->remoting->trail_count >= NODE_TRAILS_MAX;
+           !sharing_admits(remoting->broker->view,
+               sharing_use(&remoting->trails, peer->account, NODE_TRAILS_MAX), 1);
+}
+
+uint32_t remoting_trail_count(const struct remoting_peer *peer)
+{
+    return HASH_COUNT(peer->trails);
 }
 
 /* Finds or adds a trail. Returns NULL if the connection has closed, or at a limit. */
@@ -88,7 +96,7 @@ static struct remoting_trail *trail_make(struct remoting_peer *peer, uint64_t ke
     trail = (struct remoting_trail *)mem_alloc(peer->remoting->env->mem, sizeof(*trail));
     trail->key = key;
     HASH_ADD(hh, peer->trails, key, sizeof(key), trail);
-    peer->remoting->trail_count++;
+    sharing_add(&peer->remoting->trails, peer->account, 1);
     return trail;
 }
 
@@ -96,8 +104,7 @@ void remoting_trail_on_close(struct remoting_peer *peer)
 {
     struct remoting_trail *trail = peer->trails, *next;
 
-    ASSERT(peer->remoting->trail_count >= HASH_COUNT(peer->trails));
-    peer->remoting->trail_count -= HASH_COUNT(peer->trails);
+    sharing_remove(&peer->remoting->trails, peer->account, HASH_COUNT(peer->trails));
     HASH_CLEAR(hh, peer->trails);
     for (; trail != NULL; trail = next) {
         next = (struct remoting_trail *)trail->hh.next;

@@ -33,6 +33,7 @@ void remoting_trail_after_pull(
 void remoting_trail_after_query(struct remoting_op *op, const struct shard_query *query);
 /* The client has asked for its group's offset in the op's queue, and the group has none. */
 void remoting_trail_after_no_position(struct remoting_op *op);
+uint32_t remoting_trail_count(const struct remoting_peer *peer);
 void remoting_trail_on_close(struct remoting_peer *peer);
 
 /* A group's use of one queue through one connection. A time of 0 means never. */

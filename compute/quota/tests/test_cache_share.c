@@ -41,10 +41,14 @@ Test(cache_share, state_is_restricted_only_for_who_takes_more_than_its_part)
         { { 700 }, SHARD_NO_GROWTH, { SHARD_UNRESTRICTED } },
         { { 1601 }, SHARD_UNRESTRICTED, { SHARD_NO_GROWTH } },
         { { 1401 }, SHARD_NO_GROWTH, { SHARD_NO_GROWTH } },
-        { { 1400 }, SHARD_NO_GROWTH, { SHARD_FEW_UNACKED } },
+        { { 1400 }, SHARD_NO_GROWTH, { SHARD_FEW_RETRIES } },
+        { { 1200 }, SHARD_FEW_UNACKED, { SHARD_FEW_UNACKED } },
+        { { 1201 }, SHARD_FEW_UNACKED, { SHARD_FEW_RETRIES } },
+        { { 1101 }, SHARD_FEW_RETRIES, { SHARD_FEW_RETRIES } },
+        { { 1100 }, SHARD_FEW_RETRIES, { SHARD_FEW_UNACKED } },
         { { 780, 1, 1 }, SHARD_UNRESTRICTED, { SHARD_UNRESTRICTED } }, /* what others leave */
         { { 3000, 200, 400 }, SHARD_UNRESTRICTED,
-            { SHARD_NO_GROWTH, SHARD_UNRESTRICTED, SHARD_FEW_UNACKED } },
+            { SHARD_NO_GROWTH, SHARD_UNRESTRICTED, SHARD_FEW_RETRIES } },
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
@@ -73,4 +77,21 @@ Test(cache_share, nobody_is_restricted_for_the_state_of_another)
     cr_expect_eq(cache_share_restriction(&share, 1600, large, SHARD_UNRESTRICTED), SHARD_NO_GROWTH);
     cr_expect_eq(
         cache_share_restriction(&share, 1600, small, SHARD_UNRESTRICTED), SHARD_UNRESTRICTED);
+}
+
+Test(cache_share, a_hundred_greedy_instances_stay_bounded_and_leave_memory_for_a_new_one)
+{
+    static struct state_share share;
+    const uint64_t node_bytes = MIB(1024);
+    struct instance_id id = { 1 };
+
+    for (; id.value <= 100; id.value++) {
+        do
+            cache_share_add_state(&share, id, KIB(64));
+        while (cache_share_restriction(&share, node_bytes, id, SHARD_FEW_UNACKED) != SHARD_NO_GROWTH);
+    }
+    cr_expect_lt(share.total_bytes, 2 * node_bytes);
+    cache_share_add_state(&share, id, MIB(1));
+    cr_expect_eq(
+        cache_share_restriction(&share, node_bytes, id, SHARD_UNRESTRICTED), SHARD_UNRESTRICTED);
 }

@@ -19,6 +19,7 @@ struct ask_work;
 enum shard_restriction {
     SHARD_UNRESTRICTED,
     SHARD_FEW_UNACKED, /* consumers hold one full answer for each group and queue */
+    SHARD_FEW_RETRIES, /* waiting retries count too, so a failing group cannot stop the sends */
     SHARD_NO_GROWTH,   /* one delivery; no send; no group begins in a queue */
 };
 
@@ -85,6 +86,8 @@ struct shard_allowance {
     bool (*take)(struct shard_op *op, uint8_t type, size_t body_bytes); /* NULL: everything */
     /* for `take` */
     void *context;
+    void (*done)(struct shard_op *op); /* the submitter's, which the entrance has replaced */
+    uint64_t taken_bytes;
     struct instance_id instance;
     struct group_id group;
     uint32_t group_tps;

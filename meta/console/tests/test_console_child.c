@@ -280,10 +280,10 @@ Test(console_child, no_login_takes_all_slots)
     cr_expect_eq(flood(TOPICS, "AK0"), 8 + 16);
     cr_expect_eq(started_count, 8);
     cr_expect_eq(flood(TOPICS, "AK4"), 0, "it belongs to the same instance");
-    cr_expect_eq(flood(TOPICS, "AK1"), 3 + 14);
+    cr_expect_eq(flood(TOPICS, "AK1"), 2 + 14);
     cr_expect_eq(flood(TOPICS, "AK2"), 1 + 4);
     cr_expect_eq(flood(TOPICS, "AK3"), 1 + 2, "a further tenant starts at once");
-    cr_expect_eq(flood(TOPICS, NULL), 3 + 16, "an operator still has a slot");
+    cr_expect_eq(flood(TOPICS, NULL), 4 + 16, "an operator still has a slot");
     cr_expect_eq(started_count, 16);
     cr_expect_eq(end_child(STATUS_OK, FINE, 1), 200);
     cr_expect_eq(started_count, 17, "one queued request takes the free slot");

@@ -378,6 +378,8 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
         judge_hung(&judge, &facts->nodes[i], HEALTH_META_HUNG);
         judge_hung(&judge, &facts->nodes[i], HEALTH_DISK_HUNG);
     }
+    for (uint32_t i = 0; i < facts->ceiling_count; i++)
+        health_judge_ceiling(&judge, &facts->ceilings[i]);
     if (!facts->has_leader) { /* the rows may be stale, so only what the nodes say counts */
         judge_clocks(&judge);
         return;

@@ -10,6 +10,7 @@
 #include "meta/capacity/core/shortage.h"
 #include "net/proto/loss.h"
 #include "net/proto/bucket.h"
+#include "net/proto/ceiling.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/mirror_state.h"
 #include "net/proto/probe.h"
@@ -113,6 +114,8 @@ struct health_node {
     uint64_t unfinished_segments; /* that it has to fetch, or the end of which */
     struct health_one_way one_way;
     struct health_bucket bucket;
+    struct ceiling_mark marks[CEILING_MARKS_MAX];
+    uint32_t mark_count;
     uint32_t voter_count;
     /* What the node has detected itself. The console has only this summary, while tidectl asks the
      * voters and the shards for details. */
@@ -148,6 +151,15 @@ struct health_loss {
     struct loss_alarm alarm;
 };
 
+/* An instance at a ceiling, summed over the nodes. */
+struct health_ceiling {
+    struct ceiling_hit hit; /* its text is terminated */
+    struct bytes instance;  /* empty: the clients had not authenticated */
+    struct bytes group;     /* of a starved group, like the topic */
+    char topic[NAME_BYTES_MAX + 1];
+    char nodes[HEALTH_NAMES_BYTES / 2];
+};
+
 /* A topic that needs to grow and may not. */
 struct health_held {
     const struct meta_instance *instance;
@@ -175,6 +187,8 @@ struct health_facts {
     uint32_t paused_count;
     const struct health_loss *losses;
     uint32_t loss_count;
+    const struct health_ceiling *ceilings;
+    uint32_t ceiling_count;
     const struct health_shard *shards; /* by id */
     uint32_t shard_count;
     const struct meta_segment *segments;

@@ -47,6 +47,7 @@ void health_judge_storage(struct health_judge *judge);
 void health_judge_bucket(struct health_judge *judge);
 void health_judge_zones(struct health_judge *judge);
 void health_judge_groups(struct health_judge *judge);
+void health_judge_ceiling(struct health_judge *judge, const struct health_ceiling *ceiling);
 void health_judge_mirror(struct health_judge *judge, const struct health_mirror *mirror);
 void health_judge_forecast(struct health_judge *judge, const struct forecast_alarm *alarm);
 void health_judge_growth(struct health_judge *judge, const struct health_held *held);

@@ -85,6 +85,7 @@ void health_node_read(const struct probe *probe, struct health_node *node)
     node->detects[HEALTH_EXPIRING] =
         gauge(probe, "tidemq_compute_expiring_subscriptions_count") != 0;
     node->detects[HEALTH_LOSING] = gauge(probe, "tidemq_compute_losing_subscriptions_count") != 0;
+    node->mark_count = ceiling_marks_read(probe, node->marks);
     node->detects[HEALTH_PARKED] = gauge(probe, "tidemq_compute_transactions_parked_count") != 0;
     node->detects[HEALTH_TOO_FEW_NODES] = gauge(probe, "tidemq_meta_compute_missing") != 0;
     node->detects[HEALTH_SHARD_OVERLOADED] = gauge(probe, "tidemq_meta_topics_overloaded") != 0;

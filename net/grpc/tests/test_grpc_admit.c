@@ -54,7 +54,7 @@ static void crowd_close(struct crowd *crowd)
         raw_close(&crowd->raw[i]);
     while (crowd->g.server->call_count > 0)
         fixture_pause(crowd->g.fixture);
-    cr_assert_eq(crowd->g.server->unfinished_bytes, 0);
+    cr_assert_eq(crowd->g.server->unfinished_bytes.total, 0);
     cr_assert_eq(crowd->g.server->hold_bytes, 0);
     cr_assert_eq(crowd->g.server->answered_bytes, 0);
     cr_assert_null(crowd->g.server->unfinished);
@@ -73,7 +73,7 @@ NET_SCENARIO(grpc_unfinished_requests_are_shed)
             (void)raw_ask(&crowd.raw[i], NULL, 0, bytes_make(part, sizeof(part)), false);
         for (unsigned k = 0; k < 10; k++)
             fixture_pause(fixture);
-        cr_assert_leq(crowd.g.server->unfinished_bytes, BUDGET / 4);
+        cr_assert_leq(crowd.g.server->unfinished_bytes.total, BUDGET / 4);
         cr_assert_lt(crowd_used(&crowd), BUDGET / 4 + SLACK);
         crowd_is_served(&crowd);
     }
@@ -149,7 +149,7 @@ NET_SCENARIO(grpc_headers_and_open_ends_are_shed)
         }
         for (unsigned k = 0; k < 10; k++)
             fixture_pause(fixture);
-        cr_assert_leq(crowd.g.server->unfinished_bytes, BUDGET / 4);
+        cr_assert_leq(crowd.g.server->unfinished_bytes.total, BUDGET / 4);
         cr_assert_lt(crowd_used(&crowd), BUDGET / 4 + SLACK);
     }
     cr_assert_gt(grpc_server_shed_count(crowd.g.server), 80);
@@ -187,36 +187,80 @@ NET_SCENARIO(grpc_handlers_hold_no_more_than_the_budget)
     crowd_close(&crowd);
 }
 
-/* Readers that stop: within the budget they are waited for, above it the slowest go. */
-NET_SCENARIO(grpc_slow_readers_share_a_budget)
+static void ask_for_a_gigabyte(struct raw *raw)
 {
     const struct h2_header count = H(":path", "/t.T/Count");
+
+    conn_read_pause(raw->conn);
+    (void)raw_ask(raw, &count, 1,
+        bytes_make("\0\0\0\0\x0c"
+                   "1000 1000000",
+            17),
+        true);
+}
+
+/* Far above the budget, readers that have stopped go after a second, until the rest fits. */
+NET_SCENARIO(grpc_stopped_readers_share_a_budget)
+{
     struct crowd crowd;
-    unsigned cut = 0;
 
     crowd_open(&crowd, fixture);
-    for (unsigned i = 0; i < CROWD; i++) {
-        conn_read_pause(crowd.raw[i].conn);
-        (void)raw_ask(&crowd.raw[i], &count, 1,
-            bytes_make("\0\0\0\0\x0c"
-                       "1000 1000000",
-                17),
-            true);
-        for (unsigned k = 0; k < 20; k++)
-            fixture_pause(fixture);
-        cr_assert_lt(crowd_used(&crowd), BUDGET + 2 * SLACK);
-        crowd_is_served(&crowd);
-    }
-    cut = crowd.g.closed_count;
-    cr_assert_gt(cut, 0);
-    cr_assert_lt(cut, CROWD, "those within the budget stay");
+    for (unsigned i = 0; i < CROWD; i++)
+        ask_for_a_gigabyte(&crowd.raw[i]);
+    while (crowd.g.closed_count == 0 || crowd.g.server->backlog_bytes > 2 * BUDGET)
+        fixture_pause(fixture);
+    crowd_is_served(&crowd);
+    cr_assert_lt(crowd.g.closed_count, CROWD, "those within the budget stay");
     for (unsigned i = 0; i < CROWD; i++)
         conn_read_resume(crowd.raw[i].conn);
     crowd_close(&crowd);
 }
 
-/* Calls whose answers are not taken are over for their handlers, and are still there: the worst go.
- */
+NET_SCENARIO(grpc_slow_readers_stay_above_the_budget)
+{
+    struct crowd crowd;
+
+    if (fixture->world == NULL) /* it needs a clock that no other process delays */
+        return;
+    crowd_open(&crowd, fixture);
+    for (unsigned i = 0; i < CROWD; i++)
+        ask_for_a_gigabyte(&crowd.raw[i]);
+    for (unsigned k = 0; k < 150; k++) {
+        for (unsigned i = 0; i < CROWD; i++)
+            (k % 25 == 24 ? conn_read_resume : conn_read_pause)(crowd.raw[i].conn);
+        fixture_pause(fixture);
+    }
+    cr_assert_gt(crowd.g.server->backlog_bytes, BUDGET);
+    cr_assert_eq(crowd.g.closed_count, 0);
+    crowd_close(&crowd);
+}
+
+static void add_unread(struct grpc_server *server, size_t size_bytes)
+{
+    server->answered_bytes += size_bytes;
+    for (struct grpc_session *session = server->sessions; session != NULL; session = session->next)
+        session->untaken_bytes += size_bytes;
+}
+
+NET_SCENARIO(grpc_congested_connections_get_only_urgent_calls)
+{
+    const struct h2_header urgent = H(":path", "/t.T/Fail");
+    struct crowd crowd;
+
+    crowd_open(&crowd, fixture);
+    crowd_is_served(&crowd);
+    add_unread(crowd.g.server, BUDGET);
+    for (unsigned is_usual = 0; is_usual < 2; is_usual++) {
+        (void)raw_ask(&crowd.raw[0], &urgent, !is_usual, bytes_make("\0\0\0\0\0", 5), true);
+        fixture_run(fixture, &crowd.raw[0].is_done);
+        cr_assert_eq(grpc_server_shed_count(crowd.g.server), is_usual);
+    }
+    add_unread(crowd.g.server, 0 - (size_t)BUDGET);
+    crowd_close(&crowd);
+}
+
+/* Calls whose answers are not taken are over for their handlers, and are still there. Their
+ * connections get no new calls, and go when they have read nothing for a second. */
 NET_SCENARIO(grpc_untaken_answers_share_a_budget)
 {
     static uint8_t big[60005] = { 0, 0, 0, 0xea, 0x60 };
@@ -232,7 +276,7 @@ NET_SCENARIO(grpc_untaken_answers_share_a_budget)
         }
         for (unsigned k = 0; k < 10; k++)
             fixture_pause(fixture);
-        cr_assert_leq(crowd.g.server->answered_bytes, BUDGET / 4 + sizeof(big));
+        cr_assert_leq(crowd.g.server->answered_bytes, CROWD * (KIB(256) + 2 * sizeof(big)));
         crowd_is_served(&crowd);
     }
     if (fixture->world != NULL) /* a kernel's buffers take some of it */
@@ -241,6 +285,27 @@ NET_SCENARIO(grpc_untaken_answers_share_a_budget)
         if (!crowd.raw[i].is_closed)
             conn_read_resume(crowd.raw[i].conn);
     }
+    crowd_close(&crowd);
+}
+
+/* The oldest unfinished request is the quiet group's, and it stays. */
+NET_SCENARIO(grpc_unfinished_requests_are_shed_from_the_largest_group)
+{
+    static uint8_t part[PART_BYTES] = { 0, 0, 0x10, 0, 0 };
+    struct crowd crowd;
+
+    crowd_open(&crowd, fixture);
+    (void)raw_ask(&crowd.raw[0], NULL, 0, bytes_make(part, 100), false);
+    while (crowd.g.server->unfinished == NULL)
+        fixture_pause(fixture);
+    const struct grpc_call_state *quiet = crowd.g.server->unfinished;
+    for (struct grpc_session *other = crowd.g.server->sessions; other != NULL; other = other->next)
+        other->read_group = other != quiet->call.session;
+    for (unsigned n = 0; n < 8 * (CROWD - 1); n++)
+        (void)raw_ask(&crowd.raw[1 + n % (CROWD - 1)], NULL, 0, bytes_make(part, sizeof(part)), false);
+    while (grpc_server_shed_count(crowd.g.server) < 20)
+        fixture_pause(fixture);
+    cr_assert_eq(crowd.g.server->unfinished, quiet);
     crowd_close(&crowd);
 }
 

@@ -12,7 +12,7 @@
 #include "tools/admin/cluster/admin_shard.h"
 #include "tools/admin/cluster/admin_storage.h"
 #include "tools/admin/cluster/core/rollout.h"
-#include "tools/admin/cluster/health_losses.h"
+#include "tools/admin/cluster/health_alarms.h"
 #include "tools/admin/cluster/health_mirrors.h"
 #include "tools/admin/cluster/lost_blocks.h"
 
@@ -409,6 +409,7 @@ static void gather_without_leader(
         (struct health_node *)array_for(meta, META_TABLE_NODE, sizeof(*nodes));
     copy_rows(meta, nodes, out);
     ask_nodes(meta, nodes, NULL, out);
+    health_ceilings_gather(meta, NODE_MS, out);
 }
 
 void health_gather(struct admin_meta *meta, struct health_facts *out)
@@ -442,4 +443,5 @@ void health_gather(struct admin_meta *meta, struct health_facts *out)
     ask_for_losses(meta, shards, out);
     health_mirrors_gather(meta, NODE_MS, out);
     health_losses_gather(meta, NODE_MS, out);
+    health_ceilings_gather(meta, NODE_MS, out);
 }

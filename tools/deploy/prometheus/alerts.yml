@@ -308,6 +308,20 @@ groups:
         annotations:
           summary: "Compute nodes that the load needs and the cluster lacks: {{ $value }}."
           runbook: docs/operating/runbooks/nodes.md#compute-nodes-are-missing
+      - alert: TideMQInstanceRefused
+        expr: sum by (cluster) (tidemq_compute_refused_instances_count) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compute nodes keep refusing requests at one of their limits. Run `tidectl cluster health`."
+          runbook: docs/operating/runbooks/messages.md#an-instance-is-refused-or-a-group-is-starved
+      - alert: TideMQGroupStarved
+        expr: sum by (cluster) (tidemq_compute_starved_instances_count) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A group with live consumers gets no new messages. Run `tidectl cluster health`."
+          runbook: docs/operating/runbooks/messages.md#an-instance-is-refused-or-a-group-is-starved
       - alert: TideMQShardOverloaded
         expr: max by (cluster) (tidemq_meta_topics_overloaded) > 0
         for: 5m

@@ -277,6 +277,20 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQComputeNodesMissing"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQComputeNodesMissing",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: InstanceRefused
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_refused_instances_count{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQInstanceRefused"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQInstanceRefused",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: GroupStarved
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_starved_instances_count{cluster="c",instance="a"}', values: 0x30 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQGroupStarved"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQGroupStarved",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: ShardOverloaded
     interval: 1m
     input_series:

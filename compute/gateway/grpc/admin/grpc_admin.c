@@ -190,7 +190,7 @@ static void stats_on_timer(struct env_timer *timer)
     answer.version = (char *)(uintptr_t)TIDE_VERSION;
     answer.in_tps = stats_rate(stats->before.sent_count, after.sent_count, span_ns);
     answer.out_tps = stats_rate(stats->before.received_count, after.received_count, span_ns);
-    answer.connections = (int64_t)op->base.tenant->connection_count;
+    answer.connections = (int64_t)op->base.tenant->used.connection_count;
     answer.producers = stats->producer_count;
     answer.consumers = stats->consumer_count;
     grpc_op_answer(op, &answer.base);
@@ -400,6 +400,8 @@ static void query_on_done(struct message_search *search)
 
     if (!request_resume(&op->base))
         return;
+    if (search->status == STATUS_THROTTLED)
+        op->base.ceiling = CEILING_NONE;
     if (search->status == STATUS_OK)
         query_answer(op, (struct query *)op->base.state);
     else if (search->status == STATUS_INVALID)

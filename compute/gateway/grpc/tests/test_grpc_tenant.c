@@ -58,8 +58,8 @@ Test(grpc_tenant, clients)
     cr_assert_eq(heartbeat_of("b"), 20000);
     cr_assert_eq(heartbeat_of("c"), 42900);
     cr_assert_str_eq(asked_message(&asked, 0),
-        "too many clients: instance \"default\" has half of this node's client-limit of 4; the "
-        "rest is kept for other instances");
+        "too many clients: instance \"default\" has half of this node's client-limit of 4; "
+        "the rest is kept for other instances");
     ask_start(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 1)->base,
         &(struct caller){ .client_id = "c" }, 3000);
     ask_wait(&asked);
@@ -73,7 +73,7 @@ Test(grpc_tenant, clients)
     cr_assert_eq(heartbeat_of("e"), 20000);
     cr_assert_eq(heartbeat_of("f"), 20000);
     cr_assert_eq(heartbeat_of("g"), 42900);
-    cr_assert_str_eq(asked_message(&asked, 0), "too many clients on this node");
+    cr_assert_not_null(strstr(asked_message(&asked, 0), "too many clients on this node"));
     compute_fixture_close(&r);
 }
 

@@ -27,6 +27,8 @@ struct query {
 static void refuse_search(struct remoting_op *op, enum status status)
 {
     if (status == STATUS_THROTTLED)
+        op->base.ceiling = CEILING_NONE;
+    if (status == STATUS_THROTTLED)
         remoting_op_refuse(op, REMOTING_FLOW_CONTROL,
             "the instance's receive quota does not allow the messages that were found: try again");
     else if (status == STATUS_IN_USE)

@@ -123,13 +123,16 @@ void remoting_buffer_account(struct remoting_buffer *buffer, int64_t change_byte
 }
 
 /* The buffers of an instance are full at a quarter of request-bytes, and those of the node at a
- * half. Returns the higher of the two levels. */
+ * half. Returns the higher of the two levels. The node's level does not apply to an instance that
+ * fits into the reserve for small ones, which lies beyond the level at which the others overflow. */
 static uint64_t fill_percent(const struct remoting *remoting, struct instance_id instance)
 {
     const struct broker *broker = remoting->broker;
+    uint64_t own = *tenant_bytes(remoting, instance), total = broker->metrics->one_way_bytes;
+    uint64_t limit = broker->config->request_bytes, end = limit + limit / 4;
+    bool is_small = total < end && own <= (end - u64_max(total, limit)) / FAIR_SHARE_RESERVE_PARTS;
 
-    return u64_max(4 * *tenant_bytes(remoting, instance), 2 * broker->metrics->one_way_bytes) *
-           FULL_PERCENT / broker->config->request_bytes;
+    return u64_max(4 * own, is_small ? 0 : 2 * total) * FULL_PERCENT / limit;
 }
 
 /* Many short pauses would keep a consumer's requests behind the sends in the socket. So such a
@@ -268,6 +271,7 @@ static void answer_still_waiting(struct buffered_caller *caller)
 {
     struct remoting_op *op = release_caller(caller)->op;
 
+    op->base.ceiling = CEILING_NONE;
     if (request_resume(&op->base))
         remoting_op_refuse(op, REMOTING_SYSTEM_BUSY,
             "throttled, or at the storage limit: the message waits in this node's buffer, and may "

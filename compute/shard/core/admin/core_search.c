@@ -124,7 +124,7 @@ static void reach_write(struct search *search)
     search_reach_encode(core_ask_answer(search->work, SEARCH_ITEM_BYTES_MAX), &reach);
 }
 
-enum status core_ask_search(struct shard_core *core, struct ask_work *work)
+static enum status search_turn(struct shard_core *core, struct ask_work *work)
 {
     struct search *search = (struct search *)core_ask_state(work, sizeof(*search));
     bool is_done;
@@ -151,4 +151,14 @@ enum status core_ask_search(struct shard_core *core, struct ask_work *work)
     search_end_encode(core_ask_answer(work, SEARCH_ITEM_BYTES_MAX), &search->effort,
         is_done ? NULL : &search->cursor);
     return STATUS_OK;
+}
+
+/* A search of cached blocks rests after each turn, or a few would keep the loop from its sockets. */
+enum status core_ask_search(struct shard_core *core, struct ask_work *work)
+{
+    struct shard_waiter *wait = &work->op->head.wait;
+    enum status status = search_turn(core, work);
+
+    wait->is_resting = status == STATUS_AGAIN && wait->load_position == SHARD_NO_POSITION;
+    return status;
 }

@@ -89,8 +89,14 @@ void core_loss_place(struct shard_core *core)
 {
     if (!core->state.has_new_queue || core->restriction == SHARD_NO_GROWTH)
         return;
+    const struct shard_queue *queue = core->state.new_queues;
+    uint32_t count = queue == NULL && core->state.accounts.count > 0 ? core->state.queue_count : 0;
+
     core->state.has_new_queue = false;
-    for (uint32_t i = 0; core->state.accounts.count > 0 && i < core->state.queue_count; i++)
+    core->state.new_queues = NULL;
+    for (; queue != NULL; queue = queue->next_new)
+        place_in(core, queue);
+    for (uint32_t i = 0; i < count; i++)
         place_in(core, core->state.queues[i]);
 }
 

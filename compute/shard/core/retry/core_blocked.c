@@ -30,7 +30,7 @@ static enum blocked_cause deliveries_cause(
         return BLOCKED_REORDER;
     if (held_count >= core->limits.unacked_max)
         return BLOCKED_HELD;
-    if (core->restriction == SHARD_NO_GROWTH)
+    if (core->restriction >= SHARD_FEW_RETRIES)
         return BLOCKED_MEMORY;
     return limit_cause(
         core, core_gate_held(core, group) + order_stale_count(group), BLOCKED_RETRIES);

@@ -26,7 +26,7 @@ static inline bool core_gate_may_be_large(
 static inline uint32_t core_gate_held(
     const struct shard_core *core, const struct consumption *group)
 {
-    bool counts_all = core->restriction == SHARD_NO_GROWTH ||
+    bool counts_all = core->restriction >= SHARD_FEW_RETRIES ||
                       group->unacked_count >= CORE_GATE_OPEN_MAX ||
                       !core_gate_may_be_large(core, group) || BUG(core, retries_count_as_held);
 

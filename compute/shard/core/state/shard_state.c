@@ -56,6 +56,7 @@ void shard_state_handled_trim(struct shard_state *state, struct shard_queue *que
 
 static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
 {
+    state->new_queues = NULL;
     for (uint32_t i = 0; i < queue->group_count; i++)
         consumption_destroy(state, queue->groups[i]);
     mem_free(state->mem, queue->groups);
@@ -377,34 +378,53 @@ uint64_t shard_state_hash(const struct shard_state *state)
 }
 
 /* By what is in use, not by the capacity of arrays: that does not fall when deliveries end. */
+static uint64_t queue_memory(const struct shard_queue *queue)
+{
+    uint64_t bytes = sizeof(*queue) + queue->index.count * sizeof(struct queue_index_entry) +
+                     reader_set_bytes(queue->readers);
+
+    if (queue->halves != NULL)
+        bytes += half_set_memory(queue->halves);
+    if (queue->lanes != NULL)
+        bytes += queue->lanes->count * sizeof(struct lane);
+    if (queue->handled != NULL)
+        bytes += queue->handled->word_count * sizeof(struct offset_word);
+    if (queue->timers != NULL)
+        bytes += timer_page_memory(queue->timers);
+    for (uint32_t k = 0; k < queue->group_count; k++)
+        bytes += consumption_memory(queue->groups[k]);
+    return bytes;
+}
+
+bool shard_state_measure(struct shard_state *state, uint64_t look_count)
+{
+    if (state->measured_count == 0) {
+        if (state->memory_raw_bytes == state->raw_bytes)
+            return true; /* only a record changes it */
+        state->memory_raw_bytes = state->raw_bytes;
+        state->measured_bytes = 0;
+    }
+    for (uint64_t looked = 0; state->measured_count < state->queue_count;) {
+        const struct shard_queue *queue = state->queues[state->measured_count];
+
+        if (looked >= look_count)
+            return false;
+        looked += 1 + queue->group_count;
+        state->measured_bytes += queue_memory(queue);
+        state->measured_count++;
+    }
+    state->measured_count = 0;
+    state->memory_bytes = state->measured_bytes + lite_state_memory(state) +
+                          state->filters.memory_bytes + state->members.memory_bytes +
+                          state->accounts.count * sizeof(struct account) +
+                          state->index.count * sizeof(uint32_t) +
+                          state->runs.count * sizeof(struct run);
+    return true;
+}
+
 uint64_t shard_state_memory(struct shard_state *state)
 {
-    if (state->memory_raw_bytes == state->raw_bytes)
-        return state->memory_bytes; /* only a record changes it */
-    state->memory_raw_bytes = state->raw_bytes;
-    state->memory_bytes = 0;
-    state->memory_bytes += lite_state_memory(state) + state->filters.memory_bytes;
-    state->memory_bytes += state->members.memory_bytes;
-    state->memory_bytes += state->accounts.count * sizeof(struct account);
-    state->memory_bytes += state->index.count * sizeof(uint32_t);
-    state->memory_bytes += state->runs.count * sizeof(struct run);
-    for (uint32_t i = 0; i < state->queue_count; i++) {
-        const struct shard_queue *queue = state->queues[i];
-
-        state->memory_bytes +=
-            sizeof(*queue) + queue->index.count * sizeof(struct queue_index_entry);
-        if (queue->halves != NULL)
-            state->memory_bytes += half_set_memory(queue->halves);
-        if (queue->lanes != NULL)
-            state->memory_bytes += queue->lanes->count * sizeof(struct lane);
-        state->memory_bytes += reader_set_bytes(queue->readers);
-        if (queue->handled != NULL)
-            state->memory_bytes += queue->handled->word_count * sizeof(struct offset_word);
-        if (queue->timers != NULL)
-            state->memory_bytes += timer_page_memory(queue->timers);
-        for (uint32_t k = 0; k < queue->group_count; k++)
-            state->memory_bytes += consumption_memory(queue->groups[k]);
-    }
+    (void)shard_state_measure(state, UINT64_MAX);
     return state->memory_bytes;
 }
 

@@ -58,6 +58,7 @@ struct shard_queue {
     struct offset_set *handled; /* owned: the dead letters that are handled; NULL: none */
     struct tag_queue *tags;     /* owned: see tag_list.h; NULL: none. Not of the log */
     uint64_t oldest_ms;         /* see core_purge_oldest_ms(). Not of the log */
+    struct shard_queue *next_new; /* in the state's `new_queues` */
 
     /* private */
     uint32_t group_capacity;
@@ -117,9 +118,14 @@ struct shard_state {
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
 
     /* Not of the log: when a TRIM was last folded, and whether a queue has got its first message or
-     * a checkpoint was loaded since core_loss_place(). */
+     * a checkpoint was loaded since core_loss_place(). If `new_queues` is NULL, any may be new. */
     uint64_t trim_ms;
     bool has_new_queue;
+    struct shard_queue *new_queues;
+
+    /* Not of the log: how far shard_state_measure() has come. */
+    uint32_t measured_count;
+    uint64_t measured_bytes;
 
     /* Records were lost, and given up, before what is folded now: the rest need not fit. What it
      * says of them is taken over, and what they may have said of deliveries is taken as not said:
@@ -202,6 +208,9 @@ struct consumption *shard_state_announce(
 
 /* About what its queues, indexes, groups and deliveries take. */
 uint64_t shard_state_memory(struct shard_state *state);
+/* Does the same for about `look_count` more queues and positions, which must be at least 1. Returns
+ * true when `memory_bytes` is current. A queue that comes or goes meanwhile may be miscounted. */
+bool shard_state_measure(struct shard_state *state, uint64_t look_count);
 
 /* Returns the lowest offset that the queue's index has after a trim to `position`. The messages at
  * the beginning of the first entry may be gone too. */

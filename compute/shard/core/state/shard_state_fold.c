@@ -96,7 +96,11 @@ static enum status add_message(
         tag_list_add(state, queue, message, position);
     if (queue->created_ms == 0) {
         queue->created_ms = u64_max(message->store_time_ms, 1);
-        state->has_new_queue |= message->queue < QUEUES_MAX;
+        if (message->queue < QUEUES_MAX && (!state->has_new_queue || state->new_queues != NULL)) {
+            queue->next_new = state->new_queues;
+            state->new_queues = queue;
+            state->has_new_queue = true;
+        }
     }
     queue->last_time_ms = message->store_time_ms;
     queue->last_position = position;

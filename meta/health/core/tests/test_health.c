@@ -70,6 +70,23 @@ static void lack_nodes(enum shortage_cause cause, uint64_t instance)
     shortages_read(&(struct probe){ .gauges = writer_slice(&out) }, &facts.shortages);
 }
 
+static void hit_ceiling(enum ceiling which, const char *instance, uint64_t group)
+{
+    static struct health_ceiling ceiling;
+
+    ceiling = (struct health_ceiling){ .hit = { .ceiling = which,
+                                           .group = { group },
+                                           .count = 7,
+                                           .lasting_ms = 31000,
+                                           .text = "full" },
+        .instance = bytes_from_text(instance),
+        .group = BYTES_LITERAL("g"),
+        .topic = "t",
+        .nodes = "c1" };
+    facts.ceilings = &ceiling;
+    facts.ceiling_count = 1;
+}
+
 static void make_well(void)
 {
     static const char *const names[] = { "m1", "m2", "m3", "s1", "s2", "s3", "c1", "c2", "s4" };
@@ -198,6 +215,12 @@ static struct health_loss loss;
             nodes[M1].is_refusing = standings[1].told.has_leader = true),                          \
         "meta.leader_unreachable:m1 clock.apart:m1", "a$ journalctl -u tidemq-meta -n 100")        \
     X(paused_group, PAUSE, "group.paused:shop", "$ tidectl group resume 'a|b' --instance shop")    \
+    X(refused_instance, hit_ceiling(CEILING_CLIENTS, "shop", 0), "instance.refused:shop",          \
+        "$ tidectl compute capacity")                                                              \
+    X(full_port, hit_ceiling(CEILING_PORT, "", 0), "instance.refused",                             \
+        "$ tidectl compute capacity")                                                              \
+    X(starved, hit_ceiling(CEILING_UNACKED, "shop", 5), "group.starved:shop",                      \
+        "$ tidectl group show 'g' --instance shop")                                                \
     X(old_loss, UNREAD(29999, LOSS_RECENT_MS), "", "")                                             \
     X(expiring, UNREAD(30000, LOSS_RECENT_MS), "group.messages_expiring:shop",                     \
         "$ tidectl group show 'g' --instance shop")                                                \
@@ -516,6 +539,19 @@ Test(health, a_ceiling_is_named_with_its_topic_shard_and_cause)
     lack_nodes(SHORTAGE_MAX_COMPUTE, 0);
     expect_problem("needs 4 (decided by connection-limit) and has 1, because max-compute");
     cr_expect_str_eq(about(&report.findings[0]), "instance(shop,shop)");
+}
+
+Test(health, a_refusal_is_named_with_its_instance_cause_and_remedy)
+{
+    make_well();
+    hit_ceiling(CEILING_CLIENTS, "shop", 0);
+    expect_problem("For 31 s, requests of instance shop have been refused 7 times at c1, because "
+                   "the instance has used its share of client-limit. The last error was: full");
+    cr_expect_not_null(strstr(report.findings[0].advice, "Raise client-limit"));
+    hit_ceiling(CEILING_COUNT, "shop", 0);
+    expect_problem("because a limit of the node"); /* a later version has added it */
+    hit_ceiling(CEILING_FILTERS, "shop", 5);
+    expect_problem("Group g of instance shop has got no new messages from a queue of topic t");
 }
 
 Test(health, a_full_instance_is_told_its_purged_bytes)

@@ -201,7 +201,7 @@ Test(core_gate, held_deliveries_are_renewed_among_many_retries)
     cr_expect_eq(h.core.renew_count, 5);
 }
 
-Test(core_gate, only_the_last_memory_level_counts_retries)
+Test(core_gate, only_the_higher_memory_levels_count_retries)
 {
     send_many(2000, 'a');
     h.core.restriction = SHARD_FEW_UNACKED;
@@ -210,6 +210,8 @@ Test(core_gate, only_the_last_memory_level_counts_retries)
     cr_assert_eq(receive_all(0), RECEIVE_MESSAGES_MAX);
     for (uint64_t offset = 2000; offset < 2000 + RECEIVE_MESSAGES_MAX; offset++)
         acknowledge((struct record_receipt){ GROUP, TOPIC, 0, offset, 1 });
+    h.core.restriction = SHARD_FEW_RETRIES;
+    cr_assert_eq(receive(), 0);
     h.core.restriction = SHARD_NO_GROWTH;
     cr_assert_eq(receive(), 0);
     pass(HOUR_MS);
