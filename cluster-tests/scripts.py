@@ -180,6 +180,7 @@ for kind in ("production", "timers", "start", "size", "queues", "backlog", "turn
              "bucket"):
     bench(f"perf-{kind}", f"perf/{kind} --judge")
 bench("perf-restart", f"perf/restart --judge --gb {os.environ.get('TIDE_RESTART_GB', 20)}")
+bench("perf-tenants", "perf/tenants --judge")
 bench("perf-mirror", "perf/mirror full")
 bench("autoscale-timed", "e2e/tenancy/autoscale timed")
 bench("ageing", "e2e/messages/ageing --judge")

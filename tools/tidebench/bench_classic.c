@@ -41,7 +41,7 @@ static bool start_send(struct bench_call *call, uint32_t body)
     bench_remoting_put_text(&request, "d", "4");
     bench_remoting_put_number(&request, "e", load->sequence % load->config->queues);
     bench_remoting_put_text(&request, "f", "0");
-    bench_remoting_put_number(&request, "g", env_wall_ms(load->options.env));
+    bench_remoting_put_number(&request, "g", bench_born_ms(call));
     bench_remoting_put_text(&request, "h", "0");
     bench_remoting_put_text(&request, "i", properties);
     bench_remoting_put_text(&request, "j", "0");

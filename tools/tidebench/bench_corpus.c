@@ -18,6 +18,8 @@
 /* A delivery time to be patched: two tags, each with a varint of five bytes. */
 #define DUE_SECONDS 4000000000
 #define DUE_NANOS   999999999
+#define BORN_SECONDS 3999999999 /* the same for a birth time */
+#define BORN_BYTES "\x08\xff\xcf\xac\xf3\x0e\x10\xff\x93\xeb\xdc\x03"
 #define DUE_BYTES   "\x08\x80\xd0\xac\xf3\x0e\x10\xff\x93\xeb\xdc\x03"
 
 void bench_corpus_body(struct prng *prng, char *body, size_t size_bytes)
@@ -73,7 +75,8 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
     (void)text_format(
         name, sizeof(name), corpus->topic_count > 0 ? "%s-" TOPIC_NUMBER : "%s", topic);
     resource.name = name;
-    born.seconds = 1764000000;
+    born.seconds = corpus->has_births ? BORN_SECONDS : 1764000000;
+    born.nanos = corpus->has_births ? DUE_NANOS : 0;
     system.message_id = id;
     system.born_host = host;
     system.born_timestamp = &born;
@@ -169,20 +172,27 @@ static void varint_of_five(uint8_t *out, uint64_t value)
         out[i] = (uint8_t)((value & 0x7F) | (i < 4 ? 0x80 : 0));
 }
 
-void bench_corpus_due(struct bench_corpus *corpus, uint32_t index, uint32_t i, uint64_t due_ms)
+/* `*step` leads from a message's id to the time. It is found by the placeholder at the first use. */
+static void patch_time(struct bench_corpus *corpus, uint32_t index, uint32_t i,
+    const char *placeholder, size_t *step, uint64_t time_ms)
 {
     uint8_t *id = corpus->requests[index] + corpus->id_at[index];
 
-    if (corpus->due_at == 0) {
-        const uint8_t *at = (const uint8_t *)memmem(id,
-            corpus->request_bytes[index] - corpus->id_at[index], DUE_BYTES, sizeof(DUE_BYTES) - 1);
+    if (*step == 0)
+        *step = corpus_find(id, corpus->request_bytes[index] - corpus->id_at[index], placeholder);
+    uint8_t *time = id + i * corpus->id_stride + *step;
+    varint_of_five(time + 1, time_ms / 1000);
+    varint_of_five(time + 7, time_ms % 1000 * 1000000);
+}
 
-        ASSERT(at != NULL);
-        corpus->due_at = (size_t)(at - id);
-    }
-    uint8_t *due = id + i * corpus->id_stride + corpus->due_at;
-    varint_of_five(due + 1, due_ms / 1000);
-    varint_of_five(due + 7, due_ms % 1000 * 1000000);
+void bench_corpus_due(struct bench_corpus *corpus, uint32_t index, uint32_t i, uint64_t due_ms)
+{
+    patch_time(corpus, index, i, DUE_BYTES, &corpus->due_at, due_ms);
+}
+
+void bench_corpus_born(struct bench_corpus *corpus, uint32_t index, uint32_t i, uint64_t born_ms)
+{
+    patch_time(corpus, index, i, BORN_BYTES, &corpus->born_at, born_ms);
 }
 
 void bench_corpus_deinit(struct bench_corpus *corpus)

@@ -124,6 +124,8 @@ bool bench_grpc_send(struct grpc_client *grpc, struct bench_call *call,
     struct bench_corpus *corpus = &call->connection->load->corpus;
 
     bench_corpus_stamp(corpus, body, sequence);
+    for (uint32_t i = 0; corpus->has_births && i < corpus->batch; i++)
+        bench_corpus_born(corpus, body, i, bench_born_ms(call));
     for (uint32_t i = 0; corpus->is_delayed && i < corpus->batch; i++)
         bench_corpus_due(corpus, body, i, due_ms(call->connection->load));
     return call_start(

@@ -209,6 +209,7 @@ struct bench_load *bench_load_start(const struct bench_load_options *options)
     arena_init(&load->arena, mem, 1u << 20);
     load->corpus.group_count = config->message_groups;
     load->corpus.topic_count = config->topics;
+    load->corpus.has_births = load->config->rate != 0;
     load->corpus.is_delayed = config->delay_ms != 0 || config->due_at_ms != 0;
     bench_corpus_init(&load->corpus, mem, config->topic, config->size, (uint32_t)config->batch,
         env_random(options->env), config->noise);

@@ -74,6 +74,8 @@ struct bench_corpus {
     size_t topic_step;          /* from the number of a message's topic to its id */
     bool is_delayed;            /* in, before init: its messages have a delivery time */
     size_t due_at;              /* from an id to that */
+    bool has_births;            /* in, before init: each send sets its messages' birth time */
+    size_t born_at;             /* from an id to that */
     uint32_t batch;
     uint64_t run; /* ids of this run; nobody else has them */
     size_t body_bytes;
@@ -89,6 +91,7 @@ void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char 
 void bench_corpus_stamp(struct bench_corpus *corpus, uint32_t index, uint64_t sequence);
 /* Gives the i-th message of a request its delivery time. */
 void bench_corpus_due(struct bench_corpus *corpus, uint32_t index, uint32_t i, uint64_t due_ms);
+void bench_corpus_born(struct bench_corpus *corpus, uint32_t index, uint32_t i, uint64_t born_ms);
 void bench_corpus_deinit(struct bench_corpus *corpus);
 
 struct bench_connection;
@@ -187,3 +190,12 @@ void bench_load_on_open(struct bench_connection *connection);
 void bench_load_on_answer(struct bench_call *call, bool is_alive);
 void bench_load_on_closed(struct bench_connection *connection, enum status reason);
 void bench_load_fail(struct bench_load *load, struct bytes text, int code);
+
+/* Returns when the call's message was born. In an open loop that is when it was due, as in an SDK
+ * whose asynchronous sends wait for the connection. */
+static inline uint64_t bench_born_ms(const struct bench_call *call)
+{
+    struct env *env = call->connection->load->options.env;
+
+    return env_wall_ms(env) - (env_now_ns(env) - call->started_ns) / 1000000;
+}

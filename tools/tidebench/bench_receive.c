@@ -21,14 +21,17 @@ struct received {
     char handles[BATCH_MAX][HANDLE_BYTES];
 };
 
-static void name_make(
-    const struct bench_connection *connection, const char *name, uint64_t count, char *out)
+static void name_make(const struct bench_call *call, const char *name, uint64_t count, char *out)
 {
-    if (connection->load->config->topics == 0)
+    const struct bench_config *config = call->connection->load->config;
+    uint64_t number = call->connection->number;
+
+    if (config->group_per_call)
+        number += call->index * config->connections;
+    if (config->topics == 0)
         (void)text_format(out, NAME_BYTES, "%s", name);
     else
-        (void)text_format(
-            out, NAME_BYTES, BENCH_NUMBERED, name, (unsigned)(connection->number % count));
+        (void)text_format(out, NAME_BYTES, BENCH_NUMBERED, name, (unsigned)(number % count));
 }
 
 static struct received *received_of(struct bench_call *call)
@@ -40,8 +43,8 @@ static struct received *received_of(struct bench_call *call)
         return received;
     call->state = received =
         (struct received *)mem_alloc(load->options.env->mem, sizeof(*received));
-    name_make(call->connection, load->config->topic, load->config->topics, received->topic);
-    name_make(call->connection, load->config->group, load->config->connections, received->group);
+    name_make(call, load->config->topic, load->config->topics, received->topic);
+    name_make(call, load->config->group, UINT32_MAX, received->group);
     return received;
 }
 
