@@ -631,7 +631,7 @@ void conn_secure(struct conn *conn, struct tls_context *tls, struct bytes receiv
     conn_start_tls(conn, tls, false, NULL);
     conn_read_start(conn);
     tls_feed_cipher(conn->tls, received);
-    /* The first step is the costly one. Within the read, it counts towards the read group's time. */
+    /* The first step is the costly one. Within the read, it counts for the read group. */
     (void)conn_step_handshake(conn);
 }
 

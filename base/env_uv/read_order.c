@@ -6,8 +6,8 @@
 #include "base/list.h"
 
 #define READS_A_TURN_MAX 8 /* of one stream, in pieces of the read buffer */
-/* Who waits behind hundreds gains nothing by short turns, and each turn has its cost. Another
- * tenant does gain, so turns stay short for MIXED_NS after two tenants were read. */
+/* A crowd gets longer turns, because each turn has a fixed cost. Long turns would delay another
+ * tenant, so turns stay short for MIXED_NS after two tenants were read. */
 #define MIXED_NS       100000000u
 #define NS_A_WAITER    1000u
 #define WAITERS_NS_MAX 1000000u
@@ -60,9 +60,8 @@ static void charge(struct read_order *order, struct read_order_group *next, uint
 static bool has_time(const struct read_order *order, struct read_order_group *group)
 {
     if (group->turn != order->turn || group->spent_ns_max == 0) {
-        uint64_t more_ns = order->asked_ns < order->mixed_until_ns
-                               ? 0
-                               : u64_min((uint64_t)group->waiting_count * NS_A_WAITER, WAITERS_NS_MAX);
+        uint64_t count = order->asked_ns < order->mixed_until_ns ? 0 : group->waiting_count;
+        uint64_t more_ns = u64_min(count * NS_A_WAITER, WAITERS_NS_MAX);
 
         group->turn = order->turn;
         group->spent_ns = 0;

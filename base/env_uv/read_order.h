@@ -5,8 +5,8 @@
  * wait in a queue, where they cost nothing. Each group of streams has its own while and its own
  * queue: who has one stream does not wait behind another's thousand.
  *
- * A group is *behind* while it has a queue for a third of the time, in each consecutive window. Only
- * a group that wants more than its share of a saturated loop gets there. */
+ * A group is *behind* while it has a queue for a third of the time, in each consecutive window.
+ * Only a group that wants more than its share of a saturated loop gets there. */
 #pragma once
 
 #include <stdbool.h>

@@ -27,7 +27,7 @@
 #define BROKER_POLL_TURNS    64u
 #define BROKER_PAUSE_NS      UINT64_C(15000000000) /* without a sweep: the node was paused */
 
-/* What an instance, or all of them, use of the node's client port. */
+/* The use of the node's client port by one instance, or by all of them. */
 struct broker_use {
     uint64_t connection_count, request_count, request_bytes;
     uint64_t finishing_count; /* of requests that end other work; they are not in `request_count` */

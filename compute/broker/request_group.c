@@ -19,7 +19,7 @@ static void refuse_timeout(struct request *request)
         (int)request->name.size_bytes, (const char *)request->name.base);
 }
 
-/* An instance with few waiting requests goes first, or it would wait for another one's thousands. */
+/* An instance with few waiting requests goes first, or it would wait behind thousands. */
 void request_await_creation(struct request *request, struct request **list)
 {
     request_hold(request);

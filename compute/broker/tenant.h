@@ -29,8 +29,8 @@ enum tenant_verdict { TENANT_ADMITTED, TENANT_TOO_MANY_CONNECTIONS, TENANT_TOO_M
 
 enum tenant_urgency {
     TENANT_USUAL,
-    TENANT_URGENT,    /* a client cannot work without it, so it may use more of each limit */
-    TENANT_FINISHING, /* it also ends other work, so waiting polls do not count against it */
+    TENANT_URGENT,    /* clients depend on this request, so the limits are higher */
+    TENANT_FINISHING, /* the request also ends other work, and has its own count */
 };
 
 /* Counts the request, and its connection if that is new. `*owner` is the connection's tenant; it

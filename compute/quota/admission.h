@@ -44,7 +44,7 @@ MUST_USE bool admission_send(
  * topic. Its done runs in a later turn, with OK or with a refusal as above. */
 void admission_reply(struct admission *admission, struct instance_id instance,
     struct shard_send *op, uint64_t deadline_ns);
-/* Gives a receive or a pull its allowance. What it takes counts as output until it ends. */
+/* Gives a receive or a pull its allowance. Its messages count as output until it ends. */
 void admission_receive(struct admission *admission, struct shard_id id, struct shard_op *op);
 /* Charges a message that a search gives out, as a pull's. False: it does not fit now. */
 MUST_USE bool admission_found(struct admission *admission, struct instance_id instance,

@@ -7,8 +7,8 @@
 #include "compute/compute_tenants.h"
 #include "compute/view/cluster_view.h"
 
-/* Each instance's use of one table. Unlike a fair_ledger it never allocates, so it suits what every
- * request changes. It starts zeroed. */
+/* Each instance's use of one table. Unlike a fair_ledger it never allocates, so every request can
+ * afford to change it. It starts zeroed. */
 struct sharing {
     uint64_t total;
     uint64_t by_slot[COMPUTE_TENANT_SLOTS];

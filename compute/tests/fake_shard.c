@@ -375,7 +375,8 @@ static void do_receive(struct shard *shard, struct shard_receive *op, bool is_ca
     memset(found, 0xEE, sizeof(found)); /* they are valid until done returns */
 }
 
-void shard_each_blocked(UNUSED struct shard *shard, UNUSED blocked_visit visit, UNUSED void *context)
+void shard_each_blocked(
+    UNUSED struct shard *shard, UNUSED blocked_visit visit, UNUSED void *context)
 {
 }
 

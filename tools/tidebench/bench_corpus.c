@@ -172,7 +172,7 @@ static void varint_of_five(uint8_t *out, uint64_t value)
         out[i] = (uint8_t)((value & 0x7F) | (i < 4 ? 0x80 : 0));
 }
 
-/* `*step` leads from a message's id to the time. It is found by the placeholder at the first use. */
+/* `*step` leads from a message's id to the time. The first use finds it by the placeholder. */
 static void patch_time(struct bench_corpus *corpus, uint32_t index, uint32_t i,
     const char *placeholder, size_t *step, uint64_t time_ms)
 {

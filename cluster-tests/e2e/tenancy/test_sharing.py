@@ -73,7 +73,7 @@ def test_only_the_operator_and_the_tenant_learn_of_its_refusals(new_cluster, cle
     greedy, quiet, is_over = add_tenant(cluster, "greedy"), add_tenant(cluster, "quiet"), threading.Event()
     connections = [cleanup.enter_context(wire.Connection(cluster.address(), greedy)) for _ in range(4)]
 
-    def beat():
+    def send_heartbeats():
         while not is_over.wait(1):
             for number, connection in enumerate(connections):
                 connection.call(wire.HEARTBEAT, wire.heartbeat(f"client-{number}", "workers", "jobs"))
@@ -89,9 +89,9 @@ def test_only_the_operator_and_the_tenant_learn_of_its_refusals(new_cluster, cle
             assert answer.status == 200
             return answer.read().decode()
 
-    beating = threading.Thread(target=beat)
-    beating.start()
-    cleanup.callback(beating.join)
+    sender = threading.Thread(target=send_heartbeats)
+    sender.start()
+    cleanup.callback(sender.join)
     cleanup.callback(is_over.set)
     (finding,) = wait_until(findings, findings, 60)
     assert finding["subject"] == "greedy" and "client-limit" in finding["problem"]

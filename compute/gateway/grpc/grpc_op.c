@@ -119,9 +119,9 @@ static bool connection_may_go(const void *context, const void *tenant)
 bool grpc_gateway_evict(struct grpc_gateway *gateway, const struct tenant *tenant)
 {
     struct connection *connection =
-        gateway->is_stopping
-            ? NULL
-            : (struct connection *)grpc_server_drop_newest(gateway->server, connection_may_go, tenant);
+        gateway->is_stopping ? NULL
+                             : (struct connection *)grpc_server_drop_newest(
+                                   gateway->server, connection_may_go, tenant);
 
     if (connection != NULL)
         tenant_end_connection(gateway->broker, &connection->tenant);
@@ -138,7 +138,8 @@ static void connection_count_refusal(
 
 void grpc_op_on_shed(void *context, const char *text, bool has_unread_answers)
 {
-    connection_count_refusal((const struct connection *)context, has_unread_answers ? CEILING_OUTPUT : CEILING_REQUEST_BYTES, text);
+    connection_count_refusal((const struct connection *)context,
+        has_unread_answers ? CEILING_OUTPUT : CEILING_REQUEST_BYTES, text);
 }
 
 static void connection_attach(struct request *base, struct session *session)
@@ -176,8 +177,8 @@ static bool op_admit(struct grpc_op *op)
 
     connection_group(op, connection);
     if (op->rpc == &grpc_send_rpc)
-        connection->holding_until_ns = u64_max(
-            connection->holding_until_ns, op->base.begun_ns + TENANT_SENDING_MS * UINT64_C(1000000));
+        connection->holding_until_ns = u64_max(connection->holding_until_ns,
+            op->base.begun_ns + TENANT_SENDING_MS * UINT64_C(1000000));
     enum tenant_verdict verdict = tenant_admit(
         &op->base, &connection->tenant, grpc_call_held_bytes(op->call), op->rpc->urgency, why);
     if (owner != 0 && (connection->tenant == NULL || connection->tenant->instance.value != owner))

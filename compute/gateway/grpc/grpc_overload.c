@@ -29,7 +29,7 @@ static enum status read_varint(struct reader *in, uint64_t *out)
     return STATUS_OK;
 }
 
-/* Finds the first field with that number. A varint goes to `*value`, and other contents to `*out`. */
+/* Finds the first field with that number. A varint goes to `*value`, and bytes to `*out`. */
 static enum status find_field(
     struct bytes message, uint64_t number, uint64_t *value, struct bytes *out)
 {

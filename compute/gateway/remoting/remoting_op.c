@@ -655,7 +655,7 @@ void remoting_op_drop_ahead(struct remoting_peer *peer, struct remoting_op_ahead
         op_discard(peer->remoting->env->mem, ahead->ops[ahead->next++]);
 }
 
-/* Sends that nobody would repeat are only slowed down, by TCP. Go does not mark its one-way sends.
+/* One-way sends are never retried, so TCP only slows them. Go does not mark its one-way sends.
  * Consumers need their retries, and a requester waits for its reply. */
 static bool is_overloading(struct remoting_op *op)
 {

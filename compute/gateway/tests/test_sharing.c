@@ -113,6 +113,9 @@ Test(sharing, overload_shrinks_receives_and_then_refuses_only_sends, .init = beg
     cr_assert_eq(fake_shard.last_message_max, 8);
 
     NODE->env->read_delay.waited_ns = 2 * SECOND_NS;
+    classic.r.config.overload_wait_ms = 2500;
+    cr_assert_eq(send_as(NULL), 20000);
+    classic.r.config.overload_wait_ms = 1500;
     unsigned stored_count = fake_shard.send_count;
     cr_assert_eq(send_as(NULL), 42900);
     cr_assert_str_eq(asked_message(&asked, 0), TENANT_OVERLOAD_TEXT);

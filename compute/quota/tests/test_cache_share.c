@@ -88,7 +88,8 @@ Test(cache_share, a_hundred_greedy_instances_stay_bounded_and_leave_memory_for_a
     for (; id.value <= 100; id.value++) {
         do
             cache_share_add_state(&share, id, KIB(64));
-        while (cache_share_restriction(&share, node_bytes, id, SHARD_FEW_UNACKED) != SHARD_NO_GROWTH);
+        while (cache_share_restriction(&share, node_bytes, id, SHARD_FEW_UNACKED) !=
+               SHARD_NO_GROWTH);
     }
     cr_expect_lt(share.total_bytes, 2 * node_bytes);
     cache_share_add_state(&share, id, MIB(1));

@@ -73,7 +73,7 @@ Test(traffic, a_greedy_instance_leaves_rows_and_loses_those_of_what_is_gone)
         metering_received(
             r.node->metering, (struct topic_id){ 900 }, (struct group_id){ 1000 + i }, &message, 1);
     cr_assert_eq(group_rows(&r), TRAFFIC_ROWS_MAX / 2);
-    metering_sent(r.node->metering, (struct topic_id){ 900 }, &message, 1); /* its growth needs it */
+    metering_sent(r.node->metering, (struct topic_id){ 900 }, &message, 1); /* growth needs it */
     (void)send_one(&r, "orders", "counted");
     cr_assert_eq(metering_uncounted(r.node->metering), TRAFFIC_ROWS_MAX / 2);
     compute_fixture_run_ms(&r, 6000);

@@ -237,9 +237,11 @@ NET_SCENARIO(grpc_slow_readers_stay_above_the_budget)
 
 static void add_unread(struct grpc_server *server, size_t size_bytes)
 {
-    server->answered_bytes += size_bytes;
-    for (struct grpc_session *session = server->sessions; session != NULL; session = session->next)
-        session->untaken_bytes += size_bytes;
+    for (struct grpc_session *at = server->sessions; at != NULL; at = at->next) {
+        at->untaken_bytes += size_bytes;
+        at->answered_bytes += size_bytes;
+        server->answered_bytes += size_bytes;
+    }
 }
 
 NET_SCENARIO(grpc_congested_connections_get_only_urgent_calls)
@@ -248,14 +250,17 @@ NET_SCENARIO(grpc_congested_connections_get_only_urgent_calls)
     struct crowd crowd;
 
     crowd_open(&crowd, fixture);
-    crowd_is_served(&crowd);
-    add_unread(crowd.g.server, BUDGET);
+    while (grpc_server_session_count(crowd.g.server) < CROWD)
+        fixture_pause(fixture);
+    for (unsigned k = 0; k < 10; k++)
+        fixture_pause(fixture);
+    add_unread(crowd.g.server, KIB(260));
     for (unsigned is_usual = 0; is_usual < 2; is_usual++) {
         (void)raw_ask(&crowd.raw[0], &urgent, !is_usual, bytes_make("\0\0\0\0\0", 5), true);
         fixture_run(fixture, &crowd.raw[0].is_done);
         cr_assert_eq(grpc_server_shed_count(crowd.g.server), is_usual);
     }
-    add_unread(crowd.g.server, 0 - (size_t)BUDGET);
+    add_unread(crowd.g.server, 0 - (size_t)KIB(260));
     crowd_close(&crowd);
 }
 
@@ -302,7 +307,8 @@ NET_SCENARIO(grpc_unfinished_requests_are_shed_from_the_largest_group)
     for (struct grpc_session *other = crowd.g.server->sessions; other != NULL; other = other->next)
         other->read_group = other != quiet->call.session;
     for (unsigned n = 0; n < 8 * (CROWD - 1); n++)
-        (void)raw_ask(&crowd.raw[1 + n % (CROWD - 1)], NULL, 0, bytes_make(part, sizeof(part)), false);
+        (void)raw_ask(
+            &crowd.raw[1 + n % (CROWD - 1)], NULL, 0, bytes_make(part, sizeof(part)), false);
     while (grpc_server_shed_count(crowd.g.server) < 20)
         fixture_pause(fixture);
     cr_assert_eq(crowd.g.server->unfinished, quiet);

@@ -124,7 +124,7 @@ void remoting_buffer_account(struct remoting_buffer *buffer, int64_t change_byte
 
 /* The buffers of an instance are full at a quarter of request-bytes, and those of the node at a
  * half. Returns the higher of the two levels. The node's level does not apply to an instance that
- * fits into the reserve for small ones, which lies beyond the level at which the others overflow. */
+ * fits into the reserve for small ones, which lies beyond the level of an overflow. */
 static uint64_t fill_percent(const struct remoting *remoting, struct instance_id instance)
 {
     const struct broker *broker = remoting->broker;

@@ -153,7 +153,7 @@ static enum status search_turn(struct shard_core *core, struct ask_work *work)
     return STATUS_OK;
 }
 
-/* A search of cached blocks rests after each turn, or a few would keep the loop from its sockets. */
+/* A search of cached blocks rests after each turn, or a few would block the loop. */
 enum status core_ask_search(struct shard_core *core, struct ask_work *work)
 {
     struct shard_waiter *wait = &work->op->head.wait;

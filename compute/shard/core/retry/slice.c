@@ -22,7 +22,7 @@ size_t slice_bytes(const struct consumption *group, uint32_t item_max)
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-/* What the next delivery's steps start from. */
+/* The base values for the next delivery's deltas. */
 struct before {
     uint64_t offset, visible_at_ms;
 };

@@ -239,7 +239,7 @@ void consumption_put_back(struct consumption *consumption, struct unacked *entry
 uint32_t consumption_laneless(
     const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max);
 
-/* Returns about how much memory it takes, with its deliveries and lanes. */
+/* Estimates the position's memory, with its deliveries and lanes. */
 uint64_t consumption_memory(const struct consumption *consumption);
 
 /* The oldest one that has all that is known. A large position is encoded without deliveries. */

@@ -73,7 +73,7 @@ struct order_lane {
     uint64_t seek_offset, seek_position; /* how far the search for one that is out has come */
 };
 
-/* What a checkpoint says of a lane besides its deliveries. */
+/* A lane's fields in a checkpoint, apart from its deliveries. */
 struct order_stored {
     uint64_t key;
     uint64_t waiting_count, from, span; /* `span` is last - from */
