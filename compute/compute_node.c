@@ -831,7 +831,7 @@ static struct pool_uses compute_measure(void *context)
 {
     const struct compute_node *node = (const struct compute_node *)context;
     const struct compute_config *config = node->config;
-    uint64_t connection_count = node->port == NULL ? 0 : port_connection_count(node->port);
+    uint64_t connection_count = node->broker.used.connection_count; /* with valid credentials */
     uint64_t classic_count = node->port == NULL ? 0 : port_classic_client_count(node->port);
     struct pool_uses uses = { { 0 } };
 

@@ -342,7 +342,9 @@ static bool port_make_space(const struct env_address *peer, void *context)
     struct broker *broker = port->options.broker;
     char text[CEILING_TEXT_BYTES];
 
-    if (remoting_drop_idle(port->remoting, host, NULL) ||
+    if (remoting_drop_refused(port->remoting, host) ||
+        grpc_gateway_drop_refused(port->options.grpc, host) ||
+        remoting_drop_idle(port->remoting, host, NULL) ||
         grpc_gateway_drop_idle(port->options.grpc, host, NULL))
         return true;
     if (host == NULL) {

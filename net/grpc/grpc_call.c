@@ -673,6 +673,11 @@ void *grpc_call_connection_context(const struct grpc_call *call)
     return call->session->closed_context;
 }
 
+void grpc_call_mark_refused(struct grpc_call *call, bool is_refused)
+{
+    call->session->is_refused = is_refused;
+}
+
 void grpc_call_read_group(struct grpc_call *call, uint64_t group)
 {
     call->session->read_group = group;

@@ -65,6 +65,7 @@ struct grpc_session {
     struct h2 *h2;
     uint64_t number;
     uint64_t read_group;
+    bool is_refused; /* see grpc_call_mark_refused() */
     void (*closed)(void *context);
     void *closed_context;
     struct grpc_call_state *calls, *waiting;

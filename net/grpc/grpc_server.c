@@ -560,6 +560,23 @@ void *grpc_server_drop_newest(struct grpc_server *server,
     return NULL;
 }
 
+bool grpc_server_drop_refused(struct grpc_server *server, const char *host)
+{
+    for (struct grpc_session *s = server->sessions; s != NULL; s = s->next) {
+        struct env_address peer;
+
+        if (!s->is_refused || s->conn == NULL || s->is_feeding)
+            continue;
+        conn_peer_address(s->conn, &peer);
+        if (host != NULL && strcmp(peer.host, host) != 0)
+            continue;
+        s->is_refused = false;
+        session_close(s, 0);
+        return true;
+    }
+    return false;
+}
+
 void *grpc_server_find(struct grpc_server *server, const char *host,
     bool (*is_wanted)(const void *context, const void *wanted), const void *wanted)
 {

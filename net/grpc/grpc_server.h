@@ -74,6 +74,8 @@ uint64_t grpc_call_connection(const struct grpc_call *call);
 void *grpc_call_connection_context(const struct grpc_call *call);
 /* Its connection is read by turns with those of the same group: see env_stream_group(). */
 void grpc_call_read_group(struct grpc_call *call, uint64_t group);
+/* Marks the call's connection for grpc_server_drop_refused(), or removes the mark. */
+void grpc_call_mark_refused(struct grpc_call *call, bool is_refused);
 /* What the call counts for in `bytes_max` while its handler has it. */
 size_t grpc_call_held_bytes(const struct grpc_call *call);
 /* Its connection takes no new calls, and closes when those that it has are over. */
@@ -150,6 +152,8 @@ bool grpc_server_drop_idle(struct grpc_server *server, const char *host,
  * context, or NULL. */
 void *grpc_server_drop_newest(struct grpc_server *server,
     bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);
+/* Closes the oldest marked connection of that host (NULL: any). Returns false if there is none. */
+bool grpc_server_drop_refused(struct grpc_server *server, const char *host);
 /* Returns the context of a wanted connection from that host, or NULL. */
 void *grpc_server_find(struct grpc_server *server, const char *host,
     bool (*is_wanted)(const void *context, const void *wanted), const void *wanted);

@@ -14,6 +14,7 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
 from classic import wire
 from harness.cluster import TIDECTL
 from harness.wait import wait_until
@@ -65,6 +66,20 @@ def test_a_hundred_greedy_tenants_leave_space(new_cluster, cleanup):
         assert connection.call(wire.SEND, b"hello", **SEND)["code"] == 0
         assert b"hello" in connection.call(wire.PULL, **PULL)["body"]
     assert peak_bytes(cluster) < 512 * MIB  # the least memory that a compute node should get
+
+
+@pytest.mark.merge
+@pytest.mark.parametrize("secret", ["secret-of-greedy", "wrong"])
+def test_refused_connections_make_way(new_cluster, cleanup, secret):
+    """The greedy client never closes a refused connection, so the node lingers on it."""
+    cluster = new_cluster()
+    cluster.start({"connection-limit": 40})
+    add_tenant(cluster, "greedy")
+    quiet = add_tenant(cluster, "quiet")
+    for _ in range(60):
+        cleanup.enter_context(wire.Connection(cluster.address(), ("greedy", secret))).call(wire.SEND, b"x", **SEND)
+    with wire.Connection(cluster.address(), quiet) as connection:
+        assert connection.call(wire.SEND, b"hello", **SEND)["code"] == 0
 
 
 def test_only_the_operator_and_the_tenant_learn_of_its_refusals(new_cluster, cleanup):

@@ -28,6 +28,8 @@ bool grpc_gateway_drop_idle(
     struct grpc_gateway *gateway, const char *host, const struct tenant *tenant);
 /* Closes a connection of the tenant whose clients hold no delivery. */
 bool grpc_gateway_evict(struct grpc_gateway *gateway, const struct tenant *tenant);
+/* Closes the oldest connection of that host (NULL: any) that was refused and has no tenant. */
+bool grpc_gateway_drop_refused(struct grpc_gateway *gateway, const char *host);
 /* Returns a tenant with a connection from that host, or NULL. */
 const struct tenant *grpc_gateway_tenant_at(struct grpc_gateway *gateway, const char *host);
 /* grpc_server_drop_all(). */

@@ -84,6 +84,11 @@ void grpc_op_protect(struct grpc_op *op, uint64_t until_ns)
         connection->holding_until_ns = u64_max(connection->holding_until_ns, until_ns);
 }
 
+bool grpc_gateway_drop_refused(struct grpc_gateway *gateway, const char *host)
+{
+    return !gateway->is_stopping && grpc_server_drop_refused(gateway->server, host);
+}
+
 static bool connection_has_tenant(const void *context, UNUSED const void *wanted)
 {
     return ((const struct connection *)context)->tenant != NULL;
@@ -183,6 +188,8 @@ static bool op_admit(struct grpc_op *op)
         &op->base, &connection->tenant, grpc_call_held_bytes(op->call), op->rpc->urgency, why);
     if (owner != 0 && (connection->tenant == NULL || connection->tenant->instance.value != owner))
         connection->read_group = 0; /* the connection's instance was deleted */
+    if (owner == 0)
+        grpc_call_mark_refused(op->call, connection->tenant == NULL);
     if (verdict == TENANT_ADMITTED)
         return true;
     if (verdict == TENANT_TOO_MANY_CONNECTIONS)
@@ -382,6 +389,8 @@ void grpc_op_refuse(struct grpc_op *op, const struct refusal *refusal)
 
     if (op->call == NULL || op->is_answered)
         return;
+    if (connection_of(op)->tenant == NULL)
+        grpc_call_mark_refused(op->call, true);
     if (refusal->code >= CODE_TOO_MANY_REQUESTS)
         request_count_refusal(&op->base, refusal->code, refusal->text);
     if (op->on_refuse != NULL) {

@@ -45,6 +45,8 @@ void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes 
 bool remoting_drop_idle(struct remoting *remoting, const char *host, const struct tenant *tenant);
 /* Closes a connection of the tenant that has no lock, no delivery and no send on its way. */
 bool remoting_evict(struct remoting *remoting, const struct tenant *tenant);
+/* Closes the oldest connection of that host (NULL: any) that was refused and has no tenant. */
+bool remoting_drop_refused(struct remoting *remoting, const char *host);
 /* Returns a tenant with a connection from that host, or NULL. */
 const struct tenant *remoting_tenant_at(const struct remoting *remoting, const char *host);
 /* Ends parked pulls, and closes each connection when its requests are answered. */

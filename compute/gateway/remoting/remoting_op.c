@@ -148,6 +148,7 @@ bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const c
     va_start(arguments, format);
     (void)vsnprintf(remark, sizeof(remark), format, arguments);
     va_end(arguments);
+    op->origin->was_refused = true;
     remoting_buffer_note_refusal(op, code, remark);
     request_count_refusal(&op->base,
         code == REMOTING_SYSTEM_BUSY || code == REMOTING_SERVICE_NOT_AVAILABLE ||

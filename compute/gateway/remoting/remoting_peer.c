@@ -553,6 +553,24 @@ bool remoting_drop_idle(struct remoting *remoting, const char *host, const struc
     return true;
 }
 
+bool remoting_drop_refused(struct remoting *remoting, const char *host)
+{
+    uint64_t host_hash = checksum_xxh3(bytes_from_text(host));
+    struct remoting_peer *peer;
+
+    DL_FOREACH(remoting->peers, peer)
+    {
+        if (!peer->was_refused || peer->tenant != NULL || peer->conn == NULL ||
+            (host != NULL && host_hash != peer->host_hash))
+            continue;
+        peer->was_refused = false;
+        peer_close(peer, 0);
+        conn_close(peer->conn, 0); /* it may have been lingering already */
+        return true;
+    }
+    return false;
+}
+
 const struct tenant *remoting_tenant_at(const struct remoting *remoting, const char *host)
 {
     uint64_t host_hash = checksum_xxh3(bytes_from_text(host));

@@ -88,6 +88,7 @@ struct remoting_peer {
     uint64_t holding_until_ns; /* so long its client may hold a lock or a delivery, or be sending */
     struct overload_sender sender;
     bool is_overloading; /* its last send was refused for that */
+    bool was_refused;    /* a request of it was refused */
 
     /* private to remoting_peer.c */
     struct conn *conn; /* NULL: closed */

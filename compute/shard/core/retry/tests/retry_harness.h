@@ -1,4 +1,4 @@
-/* The fixture of the tests of core/retry: one shard of FORMAT_TENANTS, and one group of one topic. */
+/* The fixture of core/retry: one shard of FORMAT_TENANTS, and one group of one topic. */
 #pragma once
 
 #include <criterion/criterion.h>
