@@ -282,7 +282,8 @@ static struct fair_use clients_of(const struct request *request)
 struct session *tenant_session(struct request *request)
 {
     if (!sharing_admits(request->broker->view, clients_of(request), 1) &&
-        request_find_session(request) == NULL)
+        request_find_session(request) == NULL &&
+        !session_drop_idle(request->broker->sessions, request->grant.instance))
         return NULL;
     struct session *session = session_touch(
         request->broker->sessions, request->grant.instance, bytes_from_text(request->client_id));

@@ -154,7 +154,7 @@ static void put_nodes(struct writer *out, void *context)
         struct shortages shortages;
 
         scaler_shortages(node->scaler, &shortages);
-        shortages_put(&shortages, out);
+        shortage_put_all(&shortages, out);
         forecast_put_alarms(space_forecast(node->space), out);
         growth_alarms_put(grower_alarms(node->grower), out);
     }

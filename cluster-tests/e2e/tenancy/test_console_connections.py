@@ -16,7 +16,8 @@ def test_idle_connections_leave_space(new_cluster, cleanup):
     def ask(keys, source):
         connection = http.client.HTTPSConnection("127.0.0.1", cluster.port_base + 9, context=tls, timeout=5, source_address=(source, 0))
         cleanup.enter_context(contextlib.closing(connection))
-        connection.request("GET", "/api/v1/session", headers={"Authorization": "Basic " + base64.b64encode(":".join(keys).encode()).decode()})
+        login = base64.b64encode(":".join(keys).encode()).decode()
+        connection.request("GET", "/api/v1/session", headers={"Authorization": f"Basic {login}"})
         answer = connection.getresponse()
         answer.read()
         return answer.status

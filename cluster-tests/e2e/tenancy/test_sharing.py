@@ -57,7 +57,8 @@ def test_a_hundred_greedy_tenants_leave_space(new_cluster, cleanup):
             with contextlib.suppress(OSError):
                 connection = cleanup.enter_context(wire.Connection(cluster.address(), keys))
                 connection.socket.settimeout(0.2)
-                connection.socket.sendall(connection.request(wire.PULL, **PULL) * 32 + connection.request(wire.SEND, bytes(MIB), **SEND)[:-1])
+                connection.socket.sendall(connection.request(wire.PULL, **PULL) * 32)
+                connection.socket.sendall(connection.request(wire.SEND, bytes(MIB), **SEND)[:-1])
 
     with ThreadPoolExecutor(16) as pool:
         list(pool.map(take_all, greedy))
@@ -94,12 +95,14 @@ def test_only_the_operator_and_the_tenant_learn_of_its_refusals(new_cluster, cle
                 connection.call(wire.HEARTBEAT, wire.heartbeat(f"client-{number}", "workers", "jobs"))
 
     def findings():
-        return [one for one in json.loads(cluster.attempt("cluster", "health", "-o", "json").stdout)["findings"] if one["id"] == "instance.refused"]
+        health = json.loads(cluster.attempt("cluster", "health", "-o", "json").stdout)
+        return [one for one in health["findings"] if one["id"] == "instance.refused"]
 
     def console_health(keys):
         tls = ssl.create_default_context(cafile=cluster.folder / "ca.pem")
         with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", cluster.port_base + 9, context=tls, timeout=60)) as connection:
-            connection.request("GET", "/api/v1/health", headers={"Authorization": "Basic " + base64.b64encode(":".join(keys).encode()).decode()})
+            login = base64.b64encode(":".join(keys).encode()).decode()
+            connection.request("GET", "/api/v1/health", headers={"Authorization": f"Basic {login}"})
             answer = connection.getresponse()
             assert answer.status == 200
             return answer.read().decode()
@@ -121,8 +124,9 @@ def test_overload_throttles_sends_and_loses_none(new_cluster):
     cluster = new_cluster()
     cluster.start({"overload-wait": "100ms"})
     node = cluster.nodes()["compute-1"]["pid"]
-    command = [TIDECTL.with_name("tidebench"), "--endpoint", cluster.address(), "--access-key", cluster.keys[0], "--secret-key", cluster.keys[1],
-               "--topic", "demo", "--connections", "32", "--inflight", "1000", "--rate", "40000", "--warmup", "0s", "--seconds", "6s"]
+    command = [TIDECTL.with_name("tidebench"), "--endpoint", cluster.address(), "--access-key", cluster.keys[0],
+               "--secret-key", cluster.keys[1], "--topic", "demo", "--connections", "32", "--inflight", "1000", "--rate", "40000",
+               "--warmup", "0s", "--seconds", "6s"]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as load:
         while load.poll() is None:
             time.sleep(0.004)

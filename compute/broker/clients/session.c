@@ -31,6 +31,7 @@ struct session_tally {
 };
 
 struct session_table {
+    uint64_t search_ns; /* session_drop_idle() finds nothing before this time */
     struct env *env;
     uint32_t limit;
     uint64_t number;
@@ -177,6 +178,28 @@ void session_sweep(struct session_table *table)
             session->connection = 0; /* so that its next call attaches it again */
         }
     }
+}
+
+bool session_drop_idle(struct session_table *table, struct instance_id taker)
+{
+    const uint64_t now_ns = env_turn_ns(table->env), pause_ns = 100000000;
+    uint32_t own_count = session_count_of(table, taker);
+
+    if (now_ns < table->search_ns)
+        return false;
+    for (struct session_entry *entry = table->entries; entry != NULL;
+        entry = (struct session_entry *)entry->hh.next) {
+        struct session *session = &entry->session;
+
+        if (session_is_connected(session) || session->held_count > 0 || session->has_sent_half ||
+            (session->instance.value != taker.value &&
+                session_count_of(table, session->instance) <= own_count))
+            continue;
+        session_remove(table, session);
+        return true;
+    }
+    table->search_ns = now_ns + pause_ns; /* a flood of clients must not repeat the search */
+    return false;
 }
 
 void session_each(struct session_table *table,

@@ -78,6 +78,9 @@ void session_connection_close(struct session_connection *connection);
 /* Called each 5 s. Drops the sessions that were silent for 120 s and have no telemetry. Behind a
  * proxy, a client that has missed a heartbeat no longer counts as connected. */
 void session_sweep(struct session_table *table);
+/* Removes the oldest session that has no connection and holds nothing, of the taker or of an
+ * instance with more sessions. Returns false if it finds none. */
+bool session_drop_idle(struct session_table *table, struct instance_id taker);
 void session_each(struct session_table *table,
     void (*visit)(struct session *session, void *context), void *context);
 uint32_t session_count(const struct session_table *table);

@@ -85,7 +85,7 @@ void throttled_refuse_full(struct request *request)
             instance->purged_bytes, instance->max_storage_bytes, instance->retention_ms, purged);
     request_refuse_with(request, CODE_TOO_MANY_REQUESTS,
         "storage limit: instance \"%s\" stores more than %s; nothing was stored; %s%ssends "
-        "resume when retention or a deletion has made space; `tidectl instance update "
+        "resume when retention or deleting a topic has made space; `tidectl instance update "
         "--max-storage` changes the limit",
         instance->name, limit, purged, purged[0] != 0 ? "; " : "");
 }

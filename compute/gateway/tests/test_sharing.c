@@ -209,6 +209,18 @@ Test(sharing, a_connection_is_not_taken_just_after_a_send, .init = begin)
     classic_end();
 }
 
+Test(sharing, a_disconnected_client_of_a_larger_instance_is_forgotten, .init = begin)
+{
+    const struct instance_id small = { 2 };
+
+    cr_assert_not_null(session_touch(NODE->sessions, greedy, BYTES_LITERAL("gone")));
+    session_touch(NODE->sessions, greedy, BYTES_LITERAL("holding"))->held_count = 1;
+    cr_assert(session_drop_idle(NODE->sessions, small));
+    cr_assert_null(session_find(NODE->sessions, greedy, BYTES_LITERAL("gone")));
+    cr_assert_not(session_drop_idle(NODE->sessions, small));
+    classic_end();
+}
+
 Test(sharing, a_quiet_instance_creates_its_group_before_those_of_a_greedy_one, .init = begin)
 {
     static struct asked polls[3 * BROKER_CREATIONS_MAX];

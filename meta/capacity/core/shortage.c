@@ -9,7 +9,7 @@ static const char *rank_label(uint32_t rank, char out[PROBE_LABEL_BYTES])
     return out;
 }
 
-void shortages_put(const struct shortages *shortages, struct writer *out)
+void shortage_put_all(const struct shortages *shortages, struct writer *out)
 {
     char label[PROBE_LABEL_BYTES];
 
@@ -30,7 +30,7 @@ static uint32_t read_count(const struct probe *probe, const char *name, const ch
     return (uint32_t)u64_min(probe_gauge(probe, name, label, 0), INT32_MAX);
 }
 
-void shortages_read(const struct probe *probe, struct shortages *out)
+void shortage_read_all(const struct probe *probe, struct shortages *out)
 {
     char label[PROBE_LABEL_BYTES];
 

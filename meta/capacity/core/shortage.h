@@ -29,6 +29,6 @@ struct shortages {
 };
 
 /* Adds the shortages to the leader's answer to PROBE_GAUGES. */
-void shortages_put(const struct shortages *shortages, struct writer *out);
+void shortage_put_all(const struct shortages *shortages, struct writer *out);
 /* Skips causes that only a later version knows. */
-void shortages_read(const struct probe *probe, struct shortages *out);
+void shortage_read_all(const struct probe *probe, struct shortages *out);

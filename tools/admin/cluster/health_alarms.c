@@ -112,7 +112,7 @@ static bool name_ceiling(const struct admin_view *view, struct health_ceiling *c
     /* The error may quote a client's text. */
     hit->text[sizeof(hit->text) - 1] = 0;
     for (char *at = hit->text; *at != 0; at++)
-        *at = *at >= ' ' && *at <= '~' ? *at : (char)'?';
+        *at = (char)(*at >= ' ' && *at <= '~' ? *at : '?');
     ceiling->instance = instance == NULL ? BYTES_NONE : instance->instance.name;
     ceiling->group = group == NULL ? BYTES_NONE : group->group.name;
     return (instance != NULL || hit->instance.value == 0) &&

@@ -234,7 +234,7 @@ static bool ask_node(struct admin_meta *meta, struct health_node *node, struct h
     if (node->row.role == META_ROLE_META && facts->held_count == 0)
         read_held_topics(meta, &probe, facts);
     if (node->row.role == META_ROLE_META && facts->shortages.count == 0)
-        shortages_read(&probe, &facts->shortages);
+        shortage_read_all(&probe, &facts->shortages);
     facts->is_provisioner_late |= probe_gauge(&probe, "tidemq_meta_compute_late", "", 0) != 0;
     facts->is_restoring |= probe_gauge(&probe, "tidemq_meta_restoring", "", 0) != 0;
     return !node->detects[HEALTH_SHARD_CLOSED] && !node->detects[HEALTH_SHARD_STALLED];

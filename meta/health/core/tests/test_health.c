@@ -66,8 +66,8 @@ static void lack_nodes(enum shortage_cause cause, uint64_t instance)
     struct writer out = writer_make(bytes, sizeof(bytes));
 
     shop.id.value = 9;
-    shortages_put(&shortages, &out);
-    shortages_read(&(struct probe){ .gauges = writer_slice(&out) }, &facts.shortages);
+    shortage_put_all(&shortages, &out);
+    shortage_read_all(&(struct probe){ .gauges = writer_slice(&out) }, &facts.shortages);
 }
 
 static void hit_ceiling(enum ceiling which, const char *instance, uint64_t group)
