@@ -33,6 +33,14 @@ enum tenant_urgency {
     TENANT_FINISHING, /* the request also ends other work, and has its own count */
 };
 
+/* Returns how many of a gateway's requests count against the same limit as one of this urgency.
+ * With one limit for both kinds, an instance's two shares would leave nothing for the others. */
+static inline uint32_t tenant_count_like(
+    enum tenant_urgency urgency, uint32_t request_count, uint32_t finishing_count)
+{
+    return urgency == TENANT_FINISHING ? finishing_count : request_count - finishing_count;
+}
+
 /* Counts the request, and its connection if that is new. `*owner` is the connection's tenant; it
  * starts as NULL. With any other verdict than TENANT_ADMITTED, the gateway refuses with `why`.
  * Precondition: the request is authenticated, and not counted yet. */

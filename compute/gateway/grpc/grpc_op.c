@@ -238,6 +238,7 @@ static void op_release(struct request *base)
     tenant_end_request(base);
     DL_DELETE(gateway->ops, op);
     gateway->op_count--;
+    gateway->finishing_count -= op->rpc->urgency == TENANT_FINISHING;
     if (gateway->spare_count >= OP_SPARES_MAX) {
         arena_deinit(&op->base.arena);
         mem_free(gateway->env->mem, op);
@@ -527,8 +528,8 @@ void grpc_op_on_message(struct grpc_call *call, struct bytes message, void *cont
         (rpc == &grpc_send_rpc || BUG(gateway->env, overload_refuses_acks)) &&
         grpc_overload_refuse(gateway, call, message, connection->tenant, &connection->sender))
         return;
-    if (gateway->op_count >=
-        (rpc->urgency == TENANT_FINISHING ? 2 : 1) * gateway->broker->request_limit) {
+    if (tenant_count_like(rpc->urgency, gateway->op_count, gateway->finishing_count) >=
+        gateway->broker->request_limit) {
         connection_count_refusal(connection, CEILING_REQUESTS, "too many requests at once");
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many requests at once");
         return;
@@ -540,6 +541,7 @@ void grpc_op_on_message(struct grpc_call *call, struct bytes message, void *cont
     op->base.protocol = &protocol;
     op->call = call;
     op->rpc = rpc;
+    gateway->finishing_count += rpc->urgency == TENANT_FINISHING;
     op->message = message;
     op->base.begun_ns = now_ns;
     op->base.waited_ns = delay.waited_ns;

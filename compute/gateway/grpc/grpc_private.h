@@ -90,6 +90,7 @@ struct grpc_gateway {
     struct grpc_op *ops;        /* all that live */
     struct grpc_op *spare;
     uint32_t op_count, spare_count;
+    uint32_t finishing_count;           /* the ops that are TENANT_FINISHING */
     struct grpc_repeat *repeats;        /* grpc_repeat.c's; NULL: nothing yet */
     struct grpc_asker *askers;          /* grpc_attempt.c's; NULL: none yet */
     struct grpc_reflection *reflection; /* NULL: it was not needed yet */

@@ -77,6 +77,7 @@ static void op_release(struct request *base)
     peer->op_count--;
     remoting->request_bytes -= op->counted_bytes;
     remoting->op_count--;
+    remoting->finishing_count -= (op->call->flags & REMOTING_CALL_LAST) != 0;
     arena_deinit(&base->arena);
     mem_free(remoting->env->mem, op);
     remoting_peer_on_op_end(peer);
@@ -402,7 +403,8 @@ static bool has_too_many(const struct remoting_op *op)
     uint32_t factor = urgency_of(op) == TENANT_FINISHING ? 2 : 1;
 
     return op->origin->op_count > factor * REMOTING_REQUESTS_MAX ||
-           op->remoting->op_count > factor * op->base.broker->request_limit;
+           tenant_count_like(urgency_of(op), op->remoting->op_count,
+               op->remoting->finishing_count) > op->base.broker->request_limit;
 }
 
 static void op_run(struct remoting_op *op)
@@ -572,6 +574,7 @@ static void op_start(struct remoting_op *op, struct remoting_peer *peer)
     peer->version = op->frame.version;
     peer->is_binary = op->frame.is_binary;
     remoting->op_count++;
+    remoting->finishing_count += (op->call->flags & REMOTING_CALL_LAST) != 0;
     remoting->broker->metrics->remoting_count++;
 }
 

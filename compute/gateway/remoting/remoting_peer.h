@@ -30,6 +30,7 @@ struct remoting {
 
     /* private */
     uint32_t op_count, task_count;
+    uint32_t finishing_count;                  /* the ops that are TENANT_FINISHING */
     struct sharing trails;                     /* of all connections */
     uint64_t request_bytes;                    /* of all ops */
     struct sharing input_bytes;                /* of incomplete frames */

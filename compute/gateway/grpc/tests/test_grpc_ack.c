@@ -624,3 +624,33 @@ Test(grpc_ack, a_denied_push_consumer_gives_its_messages_back, .init = open_fixt
     cr_expect_eq(asked.frame_count, 3 + 2);
     compute_fixture_close(&r);
 }
+
+Test(grpc_ack, polls_and_acknowledgements_of_one_instance_leave_space_for_another)
+{
+    static struct asked polls[4], acks[4];
+    V2(HeartbeatRequest) heartbeat = V2_INIT(HEARTBEAT_REQUEST);
+
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 1);
+    deliver(1);
+    r.node->broker.request_limit = 8;
+    fake_shard.is_held = true;
+    fake_shard_depose((struct shard_id){ 12 });
+    compute_fixture_run_ms(&r, 100);
+    for (unsigned i = 0; i < 4; i++) {
+        V2(ReceiveMessageRequest) *receive = make_receive(&r, "one", "g", 1);
+
+        receive->long_polling_timeout = make_duration(&r, 15000);
+        ask_start(&r, &polls[i], "ReceiveMessage", &receive->base, NULL, 20000);
+        ask_start(&r, &acks[i], "AckMessage", &make_ack("one", "g", 1)->base, NULL, 5000);
+    }
+    compute_fixture_run_ms(&r, 200);
+    cr_assert(!polls[3].is_done && !acks[3].is_done, "both kinds wait for the failover");
+    heartbeat.client_type = V2_ENUM(CLIENT_TYPE__PRODUCER);
+    ask_start(&r, &asked, "Heartbeat", &heartbeat.base,
+        &(struct caller){ .access_key = "AK2", .secret_key = "SK2" }, 3000);
+    ask_wait(&asked);
+    cr_assert_eq(asked.grpc_code, 0, "%s", asked.text);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    compute_fixture_close(&r);
+}
