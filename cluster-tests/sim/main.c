@@ -6,7 +6,7 @@
  *   --once           no second run        --no-shrink    a failing seed is not shrunk
  *   --omit A,B,C-D   without these faults --history FILE the judged history, as JSON lines
  *   --verbose        what happens, when   --jobs N       runs side by side (with --seeds)
- *   --keep-going     after a failure too
+ *   --keep-going     after a failure too  --hashes       prints each run's trace and history
  *   --bill-events N  fails unless checked bills saw N each of failovers, hand-overs and new leaders
  *   --bug NAME       with a planted bug, in a build with TIDE_BUGS (cluster-tests/sim/hunt)
  *
@@ -34,7 +34,7 @@ struct program {
     char arguments[16][64]; /* options given by hand, for the line that repeats the run */
     unsigned argument_count;
     uint64_t first, count, seconds, jobs, bill_events;
-    bool is_once, no_shrink, keeps_going;
+    bool is_once, no_shrink, keeps_going, prints_hashes;
     const char *bug;
     uint64_t passed, failed, virtual_ms;
     uint32_t speeds[SPEEDS]; /* how many runs had this speed; the last one: or more */
@@ -48,7 +48,7 @@ NO_RETURN static void usage(const char *what)
         "cluster_sim: %s\n\n"
         "usage: cluster_sim --seed N | --seeds FIRST COUNT  [--seconds=N] [--once] [--no-shrink]\n"
         "       [--omit A,B,C-D] [--history FILE] [--verbose] [--jobs N] [--keep-going]\n"
-        "       [--bill-events N] [--bug NAME]\n\n",
+        "       [--bill-events N] [--bug NAME] [--hashes]\n\n",
         what);
     sim_options_help(stderr);
     exit(SIM_USAGE);
@@ -305,6 +305,9 @@ static void finish_seed(struct program *program, uint64_t seed, struct sim_resul
                 (unsigned long long)result->history_hash, (unsigned long long)second.history_hash);
         }
     }
+    if (program->prints_hashes)
+        printf("seed %llu: trace %016llx history %016llx\n", (unsigned long long)seed,
+            (unsigned long long)result->trace, (unsigned long long)result->history_hash);
     sum_up(program, result);
     if (result->exit == SIM_PASSED) {
         program->passed++;
@@ -417,6 +420,8 @@ static void parse(struct program *program, int argc, char **argv)
             program->no_shrink = true;
         } else if (strcmp(word, "--keep-going") == 0) {
             program->keeps_going = true;
+        } else if (strcmp(word, "--hashes") == 0) {
+            program->prints_hashes = true;
         } else if (strcmp(word, "--verbose") == 0) {
             program->run.is_verbose = true;
         } else if (sim_options_set(&probe, word) == STATUS_OK) {
