@@ -59,10 +59,8 @@ void bench_remoting_write(struct bench_remoting *link, const struct bench_remoti
     struct writer out = writer_make(head, sizeof(head)), prefix = writer_make(head, 8);
     char text[160];
 
-    (void)text_format(text, sizeof(text),
-        "{\"code\":%d,\"flag\":%d,\"language\":\"JAVA\",\"opaque\":%u,"
-        "\"serializeTypeCurrentRPC\":\"JSON\",\"version\":479,\"extFields\":{",
-        request->code, request->is_one_way ? FLAG_ONE_WAY : 0, request->opaque);
+    /* The members have the order in which the Java client writes them. */
+    (void)text_format(text, sizeof(text), "{\"code\":%d,\"extFields\":{", request->code);
     writer_u64_be(&out, 0);
     writer_bytes(&out, bytes_from_text(text));
     for (unsigned i = 0; i < request->count; i++) {
@@ -78,7 +76,11 @@ void bench_remoting_write(struct bench_remoting *link, const struct bench_remoti
         writer_bytes(&out, BYTES_LITERAL("\","));
     }
     write_signature(&out, link->key, request);
-    writer_bytes(&out, BYTES_LITERAL("}}"));
+    (void)text_format(text, sizeof(text),
+        "},\"flag\":%d,\"language\":\"JAVA\",\"opaque\":%u,"
+        "\"serializeTypeCurrentRPC\":\"JSON\",\"version\":479}",
+        request->is_one_way ? FLAG_ONE_WAY : 0, request->opaque);
+    writer_bytes(&out, bytes_from_text(text));
     writer_u32_be(&prefix, (uint32_t)(out.used_bytes - 4 + body.size_bytes));
     writer_u32_be(&prefix, (uint32_t)(out.used_bytes - 8));
     conn_write(link->conn, writer_slice(&out));

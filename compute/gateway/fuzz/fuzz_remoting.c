@@ -120,6 +120,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     arena_init(&arena, &mem, (size_t)8 * REMOTING_FRAME_BYTES_MAX);
     uint8_t *copy = (uint8_t *)mem_alloc(&mem, prefix.frame_bytes);
     memcpy(copy, data, prefix.frame_bytes);
+    (void)remoting_skim_send(bytes_make(copy + REMOTING_PREFIX_BYTES, prefix.header_bytes),
+        &(struct remoting_skim){ 0 });
     enum status status = remoting_frame_decode(copy, prefix.frame_bytes, &arena, &request);
     ASSERT(status == STATUS_OK || status == STATUS_INVALID);
     if (status == STATUS_OK)

@@ -679,23 +679,43 @@ static bool is_overloading(struct remoting_op *op)
     return tenant_is_overloading(op->base.broker, peer->tenant, &peer->sender, (uint64_t)born_ms);
 }
 
-static void refuse_overload(struct remoting_op *op)
+static void refuse_overload(struct remoting_peer *peer, int32_t opaque, bool is_binary)
 {
     struct remoting_out answer;
 
-    op->base.broker->metrics->remoting_refused_count++;
+    peer->remoting->broker->metrics->remoting_refused_count++;
     remoting_out_init(&answer, REMOTING_FLOW_CONTROL);
     answer.remark = BYTES_LITERAL(TENANT_OVERLOAD_TEXT);
-    remoting_op_answer(op, &answer);
+    remoting_peer_write(peer, &answer, opaque, REMOTING_FLAG_RESPONSE, is_binary);
+}
+
+/* Each refusal takes time from the accepted sends. So after one, the next send is not decoded. */
+static bool refuses_again(struct remoting_peer *peer, struct bytes frame)
+{
+    struct broker *broker = peer->remoting->broker;
+    struct remoting_prefix prefix;
+    struct remoting_skim skim;
+
+    if (!peer->is_overloading || broker->env->read_delay.behind_ns == 0 || peer->tenant == NULL ||
+        peer->buffer != NULL || remoting_frame_prefix(frame, &prefix) != STATUS_OK ||
+        !remoting_skim_send(
+            bytes_make(frame.base + REMOTING_PREFIX_BYTES, prefix.header_bytes), &skim) ||
+        !tenant_is_overloading(broker, peer->tenant, &peer->sender, skim.born_ms))
+        return false;
+    broker->metrics->remoting_count++;
+    refuse_overload(peer, skim.opaque, false);
+    return true;
 }
 
 bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame, enum remoting_cut cut,
     struct remoting_op_ahead *ahead)
 {
     struct mem *mem = peer->remoting->env->mem;
+
+    if (ahead->next == ahead->count && refuses_again(peer, frame))
+        return true;
     struct remoting_op *op =
         ahead->next < ahead->count ? ahead->ops[ahead->next++] : op_decode(mem, frame);
-
     if (op == NULL)
         return false;
     ASSERT(op->frame_bytes == frame.size_bytes);
@@ -707,11 +727,13 @@ bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame, enum remo
     }
     op_start(op, peer);
     peer->is_overloading = peer->remoting->env->read_delay.behind_ns > 0 && is_overloading(op);
-    if (peer->is_overloading)
-        refuse_overload(op);
-    else if (cut == REMOTING_WHOLE)
+    if (peer->is_overloading) {
+        refuse_overload(peer, op->frame.opaque, op->frame.is_binary);
+        op_finish(op);
+    } else if (cut == REMOTING_WHOLE) {
         op_authenticate(op);
-    else
+    } else {
         refuse_cut(op, cut);
+    }
     return true;
 }

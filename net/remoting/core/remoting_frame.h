@@ -93,6 +93,17 @@ MUST_USE enum status remoting_frame_prefix(struct bytes first, struct remoting_p
 MUST_USE enum status remoting_frame_decode(
     uint8_t *bytes, size_t size_bytes, struct arena *arena, struct remoting_frame *out);
 
+/* What a refusal needs to know of a send. */
+struct remoting_skim {
+    int32_t opaque;
+    uint64_t born_ms; /* 0: not known */
+};
+
+/* Returns true if the header is that of a Java producer's send which expects an answer, and whose
+ * topic does not begin with %. It only searches, so it is several times as fast as decoding. Any
+ * header that it does not recognize has to be decoded. */
+bool remoting_skim_send(struct bytes header, struct remoting_skim *out);
+
 /* Returns true if a client's JSON name stands for `name`, which consists of letters. As in
  * fastjson, the letter case, underscores and hyphens do not count. */
 bool remoting_name_matches(struct bytes key, const char *name);

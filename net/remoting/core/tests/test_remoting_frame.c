@@ -248,3 +248,33 @@ Test(remoting_frame, names_of_a_json_header_may_have_any_letter_case)
     cr_expect(bytes_equal_text(remoting_frame_field(&request, "topic"), "T"));
     cr_expect_eq(remoting_frame_field(&request, "queueId").size_bytes, 0);
 }
+
+static bool skim(int code, const char *topic, int flag, const char *language, const char *opaque,
+    struct remoting_skim *out)
+{
+    char header[512];
+
+    (void)text_format(header, sizeof(header),
+        "{\"code\":%d,\"extFields\":{\"a\":\"g\",\"i\":\"k\\u0001,\\\"b\\\":\\\"x\\\",\\\"g\\\":"
+        "\\\"7\","
+        "\"b\":\"%s\",\"c\":\"TBW102\",\"g\":\"1700000000123\",\"h\":\"0\"},\"flag\":%d,"
+        "\"language\":\"%s\",\"opaque\":%s,\"serializeTypeCurrentRPC\":\"JSON\",\"version\":479}",
+        code, topic, flag, language, opaque);
+    cr_assert(decode(header, "") == STATUS_OK || strlen(opaque) > 10);
+    return remoting_skim_send(bytes_from_text(header), out);
+}
+
+Test(remoting_frame, a_skim_agrees_with_the_decoder_or_gives_up)
+{
+    struct remoting_skim found;
+
+    cr_assert(skim(310, "orders", 0, "JAVA", "-42", &found));
+    cr_expect_eq(found.opaque, request.opaque);
+    cr_expect_eq(found.born_ms, 1700000000123);
+    cr_expect_not(skim(310, "%RETRY%g", 0, "JAVA", "1", &found), "a consumer's retry");
+    cr_expect_not(skim(310, "\\u0025RETRY%g", 0, "JAVA", "1", &found));
+    cr_expect_not(skim(310, "orders", 2, "JAVA", "1", &found), "a one-way send");
+    cr_expect_not(skim(310, "orders", 0, "GO", "1", &found));
+    cr_expect_not(skim(325, "orders", 0, "JAVA", "1", &found), "a reply");
+    cr_expect_not(skim(310, "orders", 0, "JAVA", "99999999999", &found));
+}
