@@ -6,7 +6,7 @@
 
 #include "base/hash.h"
 #include "compute/monitoring/sleep_gauges.h"
-#include "compute/shard/shard_gauges.h"
+#include "compute/shard/shard_group.h"
 
 #define OPEN_MAX    32u
 #define STEP_WORK   2048u /* one or two milliseconds */

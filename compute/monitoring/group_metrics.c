@@ -13,7 +13,7 @@
 #include "base/metrics.h"
 #include "base/text.h"
 #include "compute/quota/sharing.h"
-#include "compute/shard/shard_gauges.h"
+#include "compute/shard/shard_group.h"
 #include "compute/monitoring/sleep_gauges.h"
 
 #define POSITIONS_STEP 128u /* of one shard, between two looks at the work that is left */

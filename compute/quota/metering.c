@@ -9,6 +9,7 @@
 #include "base/metrics.h"
 #include "base/text.h"
 #include "compute/quota/sharing.h"
+#include "compute/shard/shard_private.h"
 #include "net/proto/networks.h"
 #include "net/proto/topic_rates.h"
 #include "compute/shard/shard_meter.h"
@@ -509,7 +510,7 @@ static void deleted_visit(const struct view_shard *view, void *context)
                               : NULL;
     struct space_deleted deleted;
 
-    if (shard != NULL && shard_meter_deleted(shard, &view->row, &deleted) &&
+    if (shard != NULL && shard_retention_deleted(shard, &view->row, &deleted) &&
         list->count++ < DELETED_MAX)
         BILL_PUT(list->out, BILL_DELETED, deleted);
 }

@@ -1,10 +1,15 @@
 # One owned shard: decides in cores, appends through the storage link, folds what it appends.
+set(core_folders state ops ops/loads timers order receive lite custody send transaction retention classic admin mirror)
+list(TRANSFORM core_folders REPLACE ".+" "core/\\0/*.c" OUTPUT_VARIABLE core_sources)
+list(TRANSFORM core_folders REPLACE ".+" "core/\\0/tests/*.c" OUTPUT_VARIABLE core_tests)
+list(APPEND core_sources core/state/runs/*.c core/state/timers/*.c core/state/usage/*.c)
+
 tide_library(tide_shard
-    SOURCES *.c core/*.c core/admin/*.c core/classic/*.c core/custody/*.c core/loss/*.c core/transaction/*.c core/mirror/*.c core/ops/*.c core/retry/*.c core/runs/*.c core/state/*.c log/*.c log/core/*.c
+    SOURCES *.c core/*.c ${core_sources} log/*.c log/core/*.c
     USES tide_proto)
 
 tide_test(shard_tests COST 2
-    SOURCES core/tests/*.c core/admin/tests/*.c core/classic/tests/*.c core/custody/tests/*.c core/loss/tests/*.c core/transaction/tests/*.c core/mirror/tests/*.c core/ops/tests/*.c core/retry/tests/*.c core/runs/tests/*.c core/state/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
+    SOURCES core/tests/*.c ${core_tests} log/core/tests/*.c log/tests/test_block_pack.c
     USES tide_shard)
 # The shard's machinery, with peers in memory in place of the clients.
 tide_test(shard_sim_tests

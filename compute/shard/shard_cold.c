@@ -1,7 +1,7 @@
 /* See shard_cold.h. */
 #include "compute/shard/shard_cold.h"
 
-#include "compute/shard/core/state/hold.h"
+#include "compute/shard/core/retention/hold.h"
 #include "compute/shard/shard_private.h"
 
 #define WORTH_BLOCKS  16u /* Releasing fewer does not pay for a checkpoint. */
@@ -59,7 +59,7 @@ static void carry(struct shard *shard, uint64_t lowest)
     cold->carry_bytes = raw_bytes;
     cold->carry_below = sealed_end;
     if (shard->core.carry_below == 0)
-        shard->stuck_ns = 0; /* Retention is not waiting for this carry. */
+        shard->retention.stuck_ns = 0; /* Retention is not waiting for this carry. */
     (void)hold_ask(&shard->core, sealed_end);
     shard_turn_later(shard);
 }
@@ -68,19 +68,19 @@ static void carry(struct shard *shard, uint64_t lowest)
 static void catch_up(struct shard *shard, uint64_t safe, uint64_t reachable)
 {
     uint64_t newest = shard->log.checkpoint == 0 ? 0 : shard->log.checkpoint - 1;
-    bool has_news = shard->core.next_position > shard->checkpoint_end + NAMING_BLOCKS;
+    bool has_news = shard->core.next_position > shard->checkpoint.end + NAMING_BLOCKS;
     /* A segment that ends with the newest checkpoint needs another one. Only one such repeat is
      * allowed, because a checkpoint that fills a segment would ask for the next one forever. */
-    bool may_write = has_news || shard->checkpoint_begin > shard->cold.repeat_begin_max;
+    bool may_write = has_news || shard->checkpoint.begin > shard->cold.repeat_begin_max;
 
-    if (reachable <= safe || shard->has_checkpoint_end || shard->log.is_full)
+    if (reachable <= safe || shard->checkpoint.is_pending || shard->log.is_full)
         return;
-    if (u64_min(newest, shard->held) >= reachable) {
-        shard_checkpoint_name(shard);
+    if (u64_min(newest, shard->checkpoint.held) >= reachable) {
+        shard_retention_name_checkpoint(shard);
     } else if (may_write && (reachable - safe >= WORTH_BLOCKS || safe < shard->cold.wanted_floor)) {
         if (!has_news)
             shard->cold.repeat_begin_max = shard->core.next_position + NAMING_BLOCKS;
-        shard->wants_checkpoint = true;
+        shard->checkpoint.is_wanted = true;
         shard_turn_later(shard);
     }
 }
@@ -95,14 +95,13 @@ void shard_cold_turn(struct shard *shard)
     if (!cold->has_bucket || shard->is_closing)
         return;
     if (cold->wanted_floor > shard->log.segment.base && shard->log.tail.sent_count > 0 &&
-        shard->sm.now == SHARD_SERVING) {
-        shard->is_aged = true;
-        shard_turn_later(shard);
-    }
+        shard->sm.now == SHARD_SERVING)
+        shard_roll_soon(shard);
     uint64_t lowest = hold_lowest(&shard->core.state);
-    uint64_t held =
-        BUG(shard->env, floor_passes_timers) ? UINT64_MAX : u64_max(shard->held, shard->scanned);
-    uint64_t safe = boundary_below(shard, u64_min(shard->trim_limit, held));
+    uint64_t held = BUG(shard->env, floor_passes_timers)
+                        ? UINT64_MAX
+                        : u64_max(shard->checkpoint.held, shard->retention.scanned);
+    uint64_t safe = boundary_below(shard, u64_min(shard->checkpoint.trim_limit, held));
     carry(shard, lowest);
     catch_up(shard, safe, boundary_below(shard, lowest));
     if (safe > cold->floor && log_command_is_idle(&cold->command))

@@ -15,7 +15,7 @@ struct shard_cold {
     bool has_bucket;
     bool is_due; /* The floor may be able to rise. */
     uint64_t floor;
-    uint64_t carry_below; /* what it has asked of the holders (core/state/hold.h), or 0 */
+    uint64_t carry_below; /* what it has asked of the holders (core/retention/hold.h), or 0 */
 
     /* private */
     uint64_t wanted_floor;

@@ -87,8 +87,7 @@ static struct survey survey_make(struct shard *shard)
     for (struct topic_id topic = { 0 }; topic_next(shard, &topic);) {
         uint64_t retention_ms = retention_of(shard, topic), oldest_ms = UINT64_MAX;
 
-        for (uint32_t i = shard_state_queue_index(state, topic, 0);
-            i < state->queue_count && state->queues[i]->topic.value == topic.value; i++)
+        SHARD_EACH_QUEUE (i, state, topic)
             oldest_ms = u64_min(oldest_ms, core_purge_oldest_ms(state->queues[i]));
         if (retention_ms == 0 || oldest_ms == UINT64_MAX)
             continue;
@@ -162,7 +161,7 @@ void shard_expiry_turn(struct shard *shard)
     uint64_t position = core_find_next_load(core, &expiry->wait);
     enum status status = shard_load_want(shard, &expiry->load, position, false);
     if (status != STATUS_AGAIN)
-        core_receive_unreadable(core, position, status);
+        shard_core_mark_unreadable(core, position, status);
 }
 
 bool shard_expiry_is_done(struct shard *shard)

@@ -2,8 +2,8 @@
 #include "compute/shard/shard_fetch.h"
 
 #include "base/list.h"
-#include "compute/shard/core/admin/core_find.h"
-#include "compute/shard/core/load_reads.h"
+#include "compute/shard/core/ops/loads/core_find.h"
+#include "compute/shard/core/ops/loads/load_reads.h"
 #include "compute/shard/shard_private.h"
 
 #define BY_AGE_LOADS     4u /* one in so many is for the oldest operation, whatever its kind */
@@ -28,24 +28,11 @@ static_assert(2 * COLD_LOADS_MAX < SHARD_FETCH_LOADS_MAX, "hot loads always have
 static void on_loaded(struct log_reader *reader);
 static void tick_later(struct shard *shard);
 
-void shard_fetch_reader_init(
-    struct shard *shard, struct log_reader *reader, void (*done)(struct log_reader *reader))
-{
-    *reader = (struct log_reader){ .env = shard->env,
-        .link = shard->options.link,
-        .segments = &shard->segments,
-        .inline_bytes = shard->core.limits.compress_inline_bytes,
-        .attempt_max = 20u * shard->options.replica_count, /* 1 s */
-        .is_indexed = true,
-        .done = done };
-    log_reader_init(reader);
-}
-
 /* ---- choosing the next load ------------------------------------------------------------------ */
 
 static bool is_busy(const struct shard_fetch_load *load)
 {
-    return load->shard != NULL && !log_reader_is_idle(&load->reader);
+    return !shard_load_is_idle(&load->reader);
 }
 
 static struct shard_fetch_reader reader_of(struct shard_waiter *waiter)
@@ -129,7 +116,7 @@ static struct shard_waiter *first_loading(const struct shard *shard)
     struct shard_waiter *waiter, *first = NULL;
     bool is_by_age = shard->fetch.load_count % BY_AGE_LOADS == 0;
 
-    DL_FOREACH(shard->waiters[WAITER_LOADING], waiter)
+    DL_FOREACH(shard->ops.waiters[WAITER_LOADING], waiter)
     {
         bool is_better = first == NULL || (!is_by_age && shard_waiter_is_consumer(waiter) &&
                                               !shard_waiter_is_consumer(first));
@@ -152,7 +139,7 @@ static struct shard_fetch_load *free_load(struct shard *shard)
     struct shard_fetch *fetch = &shard->fetch;
     struct shard_fetch_load *found = NULL;
     uint64_t each_bytes =
-        u64_max(fetch->recent_bytes, USUAL_RATIO * (uint64_t)shard->load_bytes_max);
+        u64_max(fetch->recent_bytes, USUAL_RATIO * (uint64_t)shard->loads.bytes_max);
     uint64_t busy_count = 0;
 
     for (uint32_t i = SHARD_FETCH_LOADS_MAX; i-- > 0;) {
@@ -182,26 +169,24 @@ void shard_fetch_prepare(struct shard *shard, struct log_reader *reader)
 {
     enum shard_fetch_tier tier = tier_of(shard, reader->position);
 
-    reader->is_quiet = tier == SHARD_FETCH_SLOW || !shard_is_told(shard->unreadable_count);
+    reader->is_quiet = tier == SHARD_FETCH_SLOW || !shard_is_told(shard->loads.unreadable_count);
     reader->give_up_ms = tier == SHARD_FETCH_HOT ? 0 : env_now_ms(shard->env) + COLD_LOAD_MS;
 }
 
 static void load_begin(struct shard *shard, struct shard_fetch_load *load)
 {
     struct load_plan *plan = &load->plan;
-    struct log_reader *reader = &load->reader;
+    struct log_reader *reader = shard_load_use(shard, &load->reader, on_loaded);
 
     plan->is_dense |= plan->hints.count == 0 && is_range_faster(shard, plan);
-    if (load->shard == NULL)
-        shard_fetch_reader_init(shard, reader, on_loaded);
-    load->shard = shard;
+    load->reader.is_for_operations = true;
     load->beyond_count = 0;
     load->tick_count = 0;
     load->tier = tier_of(shard, plan->first);
     if (load->tier != SHARD_FETCH_HOT)
         tick_later(shard);
     reader->is_hint = plan->hints.count > 0;
-    reader->bytes_max = reader->is_hint ? shard->load_bytes_max : shard_pace_load_bytes(shard);
+    reader->bytes_max = reader->is_hint ? shard->loads.bytes_max : shard_pace_load_bytes(shard);
     /* Blocks that compress well would otherwise evict each other before they are read. */
     reader->raw_bytes_max = raw_cache_cold_bytes_max(&shard->core.cache) / LOAD_CACHE_SHARE;
     /* A worker costs more CPU than a small load does. Its only gain is the latency of sends. */
@@ -336,7 +321,7 @@ static bool age_loads(struct shard *shard)
         if (!is_tier_full(shard, SHARD_FETCH_SLOW))
             load->tier = SHARD_FETCH_SLOW;
         if (load->tier != SHARD_FETCH_SLOW)
-            log_reader_cancel(&load->reader);
+            log_reader_cancel(&load->reader.log);
     }
     return has_overdue;
 }
@@ -348,7 +333,7 @@ static void step_stalled(struct shard *shard, bool has_overdue)
     struct stall *stall = &shard->core.stall;
     struct shard_waiter *waiter, *next, *ready = NULL;
 
-    DL_FOREACH_SAFE(shard->waiters[WAITER_LOADING], waiter, next)
+    DL_FOREACH_SAFE(shard->ops.waiters[WAITER_LOADING], waiter, next)
     {
         if (has_overdue && waiter->load_position < stall->end)
             stall_mark_queued(stall, waiter->load_position);
@@ -389,38 +374,13 @@ static void tick_later(struct shard *shard)
 
 /* ---- the end of a load ----------------------------------------------------------------------- */
 
-/* The first block enters last: the newest one in the cache is never evicted. */
-uint64_t shard_fetch_cache(struct shard *shard, struct log_reader *reader)
-{
-    uint64_t size_bytes = 0;
-
-    if (!reader->is_hint)
-        shard->unreadable_count = 0;
-    for (uint32_t i = reader->count; i-- > 0;) {
-        struct raw_block *block = reader->blocks[i].block;
-        uint64_t position = log_reader_position(reader, i);
-
-        reader->blocks[i].block = NULL;
-        if (block == NULL) {
-            LOG_EVENT(shard->env, LOG_ERROR, "block.corrupt", "shard=%llu position=%llu",
-                (unsigned long long)shard->options.id.value, (unsigned long long)position);
-            core_receive_unreadable(&shard->core, position, STATUS_CORRUPT);
-            continue;
-        }
-        size_bytes += raw_block_memory_bytes(block);
-        raw_cache_add(&shard->core.cache, block, true);
-        raw_block_unref(block);
-    }
-    return size_bytes;
-}
-
 /* Steps the operations that wait for `position`. After a load it also steps those whose blocks came
  * with it. All of them leave the list first, because each step may choose the next load from it. */
 static void step_waiting(struct shard *shard, uint64_t position, bool has_lost_hint)
 {
     struct shard_waiter *waiter, *next, *ready = NULL;
 
-    DL_FOREACH_SAFE(shard->waiters[WAITER_LOADING], waiter, next)
+    DL_FOREACH_SAFE(shard->ops.waiters[WAITER_LOADING], waiter, next)
     {
         bool has_come = position != SHARD_NO_POSITION &&
                         waiter->load_position != SHARD_NO_POSITION &&
@@ -451,7 +411,7 @@ void shard_fetch_turn(struct shard *shard)
  * wanted message is in memory behind it, so those blocks are loaded before the walk goes on. */
 static bool load_beyond(struct shard *shard, struct shard_fetch_load *load)
 {
-    struct log_reader *reader = &load->reader;
+    struct log_reader *reader = &load->reader.log;
     uint64_t position = load->plan.first + load->beyond_count + 1;
 
     if (shard->is_closing || load->beyond_count == BEYOND_LOADS_MAX ||
@@ -459,7 +419,7 @@ static bool load_beyond(struct shard *shard, struct shard_fetch_load *load)
         return false;
     load->beyond_count++;
     reader->position = position;
-    reader->bytes_max = shard->load_bytes_max;
+    reader->bytes_max = shard->loads.bytes_max;
     reader->is_hint = true;
     log_reader_read(reader);
     return true;
@@ -467,8 +427,8 @@ static bool load_beyond(struct shard *shard, struct shard_fetch_load *load)
 
 static void on_loaded(struct log_reader *reader)
 {
-    struct shard_fetch_load *load = CONTAINER_OF(reader, struct shard_fetch_load, reader);
-    struct shard *shard = load->shard;
+    struct shard_fetch_load *load = CONTAINER_OF(reader, struct shard_fetch_load, reader.log);
+    struct shard *shard = load->reader.shard;
     bool is_failed = reader->status != STATUS_OK;
     bool is_corrupt =
         load->beyond_count > 0 || (!reader->is_hint && reader->status == STATUS_CORRUPT);
@@ -478,39 +438,16 @@ static void on_loaded(struct log_reader *reader)
         uint64_t recent_bytes = shard->fetch.recent_bytes;
 
         shard->fetch.recent_bytes =
-            u64_max(shard_fetch_cache(shard, reader), recent_bytes - recent_bytes / 16);
+            u64_max(shard_load_cache(shard, reader), recent_bytes - recent_bytes / 16);
     } else if (is_corrupt && load_beyond(shard, load)) {
         return;
     }
     if (is_corrupt)
-        shard_loss_unreadable(shard, load->plan.first, STATUS_CORRUPT);
+        shard_load_fail(shard, load->plan.first, STATUS_CORRUPT);
     else if (is_failed && !reader->is_hint && reader->status != STATUS_CANCELLED &&
              (reader->status != STATUS_NOT_FOUND || reader->position >= shard->core.state.trim))
-        shard_loss_unreadable(shard, reader->position, reader->status);
+        shard_load_fail(shard, reader->position, reader->status);
     step_waiting(shard, load->plan.first, is_failed && load->plan.hints.count > 0);
     shard_fetch_next(shard);
     shard_turn_later(shard);
-}
-
-bool shard_fetch_stop(struct shard *shard)
-{
-    bool is_idle = true;
-
-    env_timer_stop(shard->env, &shard->fetch.tick);
-    for (uint32_t i = 0; i < SHARD_FETCH_LOADS_MAX; i++) {
-        struct shard_fetch_load *load = &shard->fetch.loads[i];
-
-        if (is_busy(load))
-            log_reader_cancel(&load->reader);
-        is_idle &= !is_busy(load);
-    }
-    return is_idle;
-}
-
-void shard_fetch_deinit(struct shard *shard)
-{
-    for (uint32_t i = 0; i < SHARD_FETCH_LOADS_MAX; i++) {
-        if (shard->fetch.loads[i].shard != NULL)
-            log_reader_deinit(&shard->fetch.loads[i].reader);
-    }
 }

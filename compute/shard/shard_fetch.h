@@ -11,12 +11,10 @@
  * operation waits for a stalled segment (core/stall.h) for longer than about ten seconds. */
 #pragma once
 
-#include "compute/shard/core/load_plan.h"
-#include "compute/shard/log/log_reader.h"
+#include "compute/shard/core/ops/loads/load_plan.h"
+#include "compute/shard/shard_load.h"
 
 #define SHARD_FETCH_LOADS_MAX 6u
-
-struct shard;
 
 enum shard_fetch_tier {
     SHARD_FETCH_HOT,      /* at or above the cold floor */
@@ -32,8 +30,7 @@ struct shard_fetch_reader {
 };
 
 struct shard_fetch_load {
-    struct shard *shard; /* NULL: it has never loaded */
-    struct log_reader reader;
+    struct shard_load reader;
     struct shard_fetch_reader owner;
     struct load_plan plan;
     uint32_t beyond_count; /* plan.first is corrupt, and so many loads behind it have begun */
@@ -57,12 +54,9 @@ struct shard_fetch {
     bool is_wish_next; /* Wishes and waiting operations take turns at the slow loads. */
 };
 
-/* Initializes a reader of blocks for the cache. */
-void shard_fetch_reader_init(
-    struct shard *shard, struct log_reader *reader, void (*done)(struct log_reader *reader));
 /* Returns the position below which blocks may have to come from the bucket. */
 uint64_t shard_fetch_cold_end(const struct shard *shard);
-/* Sets how long such a reader tries to read its `position`, and whether it logs failures. */
+/* Sets how long a reader tries to read its `position`, and whether it logs failures. */
 void shard_fetch_prepare(struct shard *shard, struct log_reader *reader);
 /* Stalls the segment of a reader that has failed, or ends the stall after a success. */
 void shard_fetch_note(struct shard *shard, const struct log_reader *reader);
@@ -74,9 +68,3 @@ void shard_fetch_next(struct shard *shard);
 void shard_fetch_ahead(struct shard *shard, struct shard_waiter *waiter);
 /* Steps the operations that wait for no block, but only for a turn. */
 void shard_fetch_turn(struct shard *shard);
-/* Moves the blocks that a reader has read into the cache. Returns how much memory they take. */
-uint64_t shard_fetch_cache(struct shard *shard, struct log_reader *reader);
-/* Returns false if a load is still in flight. A turn follows it. */
-bool shard_fetch_stop(struct shard *shard);
-/* Precondition: it has stopped. */
-void shard_fetch_deinit(struct shard *shard);

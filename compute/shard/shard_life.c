@@ -1,6 +1,10 @@
-/* From acquire to closed. Each step's callback finds the shard, keeps what it learned and begins
- * the next one; a shard that is over or closing begins none. */
+/* See shard_life.h. */
+#include "compute/shard/shard_life.h"
+
 #include "base/assert.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/shard_loss.h"
 #include "compute/shard/shard_private.h"
 #include "compute/shard/standby_private.h"
 
@@ -37,12 +41,12 @@ void shard_life_over(struct shard *shard, enum status reason)
 {
     if (shard->sm.now == SHARD_OVER)
         return;
-    if (shard->opened_ns != 0 || shard_is_told(shard->options.alike_count))
+    if (shard->life.opened_ns != 0 || shard_is_told(shard->options.alike_count))
         LOG_EVENT(shard->env, LOG_INFO, "shard.over", "shard=%llu epoch=%llu state=%s reason=%s",
             id_of(shard), (unsigned long long)shard->epoch, sm_name(&shard->sm),
             status_name(reason));
     sm_move(&shard->sm, SHARD_OVER);
-    shard_fail_waiting(shard);
+    shard_op_fail_all(shard);
     shard_turn_later(shard);
     if (!shard->is_closing && shard->options.on_deposed != NULL)
         shard->options.on_deposed(shard, reason, shard->options.context);
@@ -97,7 +101,7 @@ static void on_log_idle(struct shard_log *log)
 {
     struct shard *shard = CONTAINER_OF(log, struct shard, log);
 
-    shard->is_log_idle = true;
+    shard->life.is_log_idle = true;
     shard_turn_later(shard);
 }
 
@@ -105,11 +109,11 @@ static void on_log_idle(struct shard_log *log)
 
 static void serve(struct shard *shard)
 {
-    shard->opened_ns = env_now_ns(shard->env);
+    shard->life.opened_ns = env_now_ns(shard->env);
     sm_move(&shard->sm, SHARD_SERVING);
-    shard_core_start(&shard->core, shard->end);
+    core_dispatch_start(&shard->core, shard->life.end);
     shard_core_own(&shard->core, shard->epoch, shard->options.owner_name);
-    shard->log.checkpoint = shard->replay.checkpoint;
+    shard->log.checkpoint = shard->life.replay.checkpoint;
     shard_core_time(&shard->core, shard_time_ms(shard));
     shard_core_keep(&shard->core, env_now_ns(shard->env));
     /* As in a release, a wake without messages writes nothing: it would ask for the next one. */
@@ -124,13 +128,14 @@ static void serve(struct shard *shard)
     LOG_EVENT(shard->env, LOG_INFO, "shard.serving",
         "shard=%llu epoch=%llu position=%llu acquire_us=%llu fence_us=%llu replay_us=%llu "
         "open_us=%llu blocks=%llu raw_bytes=%llu queues=%u standby_position=%llu",
-        id_of(shard), (unsigned long long)shard->epoch, (unsigned long long)shard->end,
-        (unsigned long long)(shard->acquired_ns - shard->started_ns) / 1000,
-        (unsigned long long)(shard->fenced_ns - shard->acquired_ns) / 1000,
-        (unsigned long long)(shard->replayed_ns - shard->fenced_ns) / 1000,
-        (unsigned long long)(shard->opened_ns - shard->replayed_ns) / 1000,
-        (unsigned long long)shard->replay.block_count, (unsigned long long)shard->replay.raw_bytes,
-        shard->core.state.queue_count, (unsigned long long)shard->replay.resumed_at);
+        id_of(shard), (unsigned long long)shard->epoch, (unsigned long long)shard->life.end,
+        (unsigned long long)(shard->life.acquired_ns - shard->life.started_ns) / 1000,
+        (unsigned long long)(shard->life.fenced_ns - shard->life.acquired_ns) / 1000,
+        (unsigned long long)(shard->life.replayed_ns - shard->life.fenced_ns) / 1000,
+        (unsigned long long)(shard->life.opened_ns - shard->life.replayed_ns) / 1000,
+        (unsigned long long)shard->life.replay.block_count,
+        (unsigned long long)shard->life.replay.raw_bytes, shard->core.state.queue_count,
+        (unsigned long long)shard->life.replay.resumed_at);
     shard_turn_later(shard);
     if (shard->options.on_serving != NULL)
         shard->options.on_serving(shard, shard->options.context);
@@ -142,7 +147,7 @@ enum status shard_life_rows(struct shard *shard, const struct meta_answer *answe
 {
     struct reader rows = answer->rows;
 
-    shard->has_open_row = false;
+    shard->life.has_open_row = false;
     for (uint32_t i = 0; i < answer->row_count; i++) {
         struct meta_row row;
 
@@ -152,7 +157,7 @@ enum status shard_life_rows(struct shard *shard, const struct meta_answer *answe
                 shard->epoch = row.shard.epoch;
             if (row.shard.epoch != shard->epoch)
                 return STATUS_FENCED; /* an older request's answer: acquired again since */
-            shard->meta_trim = row.shard.trim;
+            shard->retention.meta_trim = row.shard.trim;
             shard->core.slept_to_ms = row.shard.sleep.kept_ms;
         }
         if (row.table != META_TABLE_SEGMENT ||
@@ -161,7 +166,7 @@ enum status shard_life_rows(struct shard *shard, const struct meta_answer *answe
         TRY(segment_map_put(&shard->segments, &row.segment));
         if (row.segment.state != META_SEGMENT_OPEN)
             continue;
-        shard->has_open_row = true;
+        shard->life.has_open_row = true;
         shard->open_row = row.segment;
     }
     return STATUS_OK;
@@ -184,9 +189,10 @@ static void on_opened(struct log_command *op)
         return;
     if (status == STATUS_OK)
         status = shard_life_rows(shard, op->answer);
-    if (status == STATUS_OK && (!shard->has_open_row || shard->open_row.id.epoch != shard->epoch))
+    if (status == STATUS_OK &&
+        (!shard->life.has_open_row || shard->open_row.id.epoch != shard->epoch))
         status = STATUS_CORRUPT; /* nothing of ours was opened */
-    if (status == STATUS_OK && shard->open_row.base != shard->end)
+    if (status == STATUS_OK && shard->open_row.base != shard->life.end)
         status = STATUS_CORRUPT; /* not behind what was replayed */
     if (status != STATUS_OK) {
         shard_life_over(shard, reason_of(status));
@@ -216,7 +222,7 @@ static void take_place(const struct shard *shard, struct meta_roll *roll)
 {
     const struct log_segment *last = segment_map_last(&shard->segments);
 
-    if (shard_core_format(&shard->core) < 2 || last == NULL || last->row.base != shard->end ||
+    if (shard_core_format(&shard->core) < 2 || last == NULL || last->row.base != shard->life.end ||
         last->row.id.epoch >= shard->epoch)
         return;
     roll->replica_count = last->row.replica_count;
@@ -232,9 +238,9 @@ static void open_next(struct shard *shard)
 
     sm_move(&shard->sm, SHARD_OPENING);
     shard_retention_start(shard);
-    if (shard->has_open_segment) {
+    if (shard->life.has_open_segment) {
         roll.segment = shard->open_row.id;
-        roll.length = shard->end - shard->open_row.base;
+        roll.length = shard->life.end - shard->open_row.base;
     }
     take_place(shard, &roll);
     shard_command(shard, &shard->command,
@@ -243,16 +249,26 @@ static void open_next(struct shard *shard)
 
 /* ---- replaying ------------------------------------------------------------------------ */
 
+/* It goes on without blocks that were given up. */
+static void pass_gaps(struct shard *shard)
+{
+    shard->core.state.has_gap = false; /* what is written from here on fits */
+    shard->checkpoint.is_wanted = true;    /* so that the next owner begins behind the gap */
+    LOG_EVENT(shard->env, LOG_ERROR, "data.given_up", "shard=%llu epoch=%llu blocks=%llu",
+        (unsigned long long)shard->options.id.value, (unsigned long long)shard->epoch,
+        (unsigned long long)shard->life.replay.gap_count);
+}
+
 static void on_replayed(struct log_replay *replay)
 {
-    struct shard *shard = CONTAINER_OF(replay, struct shard, replay);
+    struct shard *shard = CONTAINER_OF(replay, struct shard, life.replay);
 
-    shard->is_replaying = false;
+    shard->life.is_replaying = false;
     shard_turn_later(shard);
     if (shard->is_closing || shard->sm.now == SHARD_OVER)
         return;
     if (replay->loss_count > 0)
-        shard_loss_replayed(shard);
+        shard_loss_of_replay(&shard->options, replay, &shard->life.report);
     if (replay->status != STATUS_OK) {
         if (!replay->is_quiet)
             LOG_EVENT(shard->env, LOG_ERROR, "shard.replay_failed",
@@ -266,9 +282,9 @@ static void on_replayed(struct log_replay *replay)
     }
     if (BUG(shard->env, sent_ids_not_rebuilt))
         sent_ids_deinit(&shard->core.state.ids, shard->env->mem);
-    shard->replayed_ns = env_now_ns(shard->env);
+    shard->life.replayed_ns = env_now_ns(shard->env);
     if (replay->gap_count > 0)
-        shard_loss_given_up(shard);
+        pass_gaps(shard);
     open_next(shard);
 }
 
@@ -277,32 +293,32 @@ static void on_replayed(struct log_replay *replay)
 static void replay(struct shard *shard, uint64_t end)
 {
     sm_move(&shard->sm, SHARD_REPLAYING);
-    shard->fenced_ns = env_now_ns(shard->env);
-    shard->end = end;
-    shard->is_replaying = true;
-    shard->replay.env = shard->env;
-    shard->replay.link = shard->options.link;
-    shard->replay.segments = &shard->segments;
-    shard->replay.core = &shard->core;
-    shard->replay.inline_bytes = shard->core.limits.compress_inline_bytes;
-    shard->replay.end = shard->end;
-    shard->replay.is_quiet = !shard_is_told(shard->options.alike_count);
-    shard->replay.done = on_replayed;
-    log_replay_submit(&shard->replay);
+    shard->life.fenced_ns = env_now_ns(shard->env);
+    shard->life.end = end;
+    shard->life.is_replaying = true;
+    shard->life.replay.env = shard->env;
+    shard->life.replay.link = shard->options.link;
+    shard->life.replay.segments = &shard->segments;
+    shard->life.replay.core = &shard->core;
+    shard->life.replay.inline_bytes = shard->core.limits.compress_inline_bytes;
+    shard->life.replay.end = shard->life.end;
+    shard->life.replay.is_quiet = !shard_is_told(shard->options.alike_count);
+    shard->life.replay.done = on_replayed;
+    log_replay_submit(&shard->life.replay);
 }
 
 /* ---- fencing -------------------------------------------------------------------------- */
 
 static void on_fenced(struct log_fence *fence)
 {
-    struct shard *shard = CONTAINER_OF(fence, struct shard, fence);
+    struct shard *shard = CONTAINER_OF(fence, struct shard, life.fence);
 
-    shard->is_fencing = false;
+    shard->life.is_fencing = false;
     shard_turn_later(shard);
     if (shard->is_closing || shard->sm.now == SHARD_OVER)
         return;
     if (fence->status == STATUS_CORRUPT)
-        shard_loss_fenced(shard);
+        shard_loss_of_fence(fence, &shard->life.report);
     if (fence->status != STATUS_OK)
         shard_life_over(shard, reason_of(fence->status));
     else
@@ -327,25 +343,41 @@ static void on_acquired(struct log_command *op)
         shard_life_over(shard, reason_of(status));
         return;
     }
-    shard->acquired_ns = env_now_ns(shard->env);
-    shard->has_open_segment = shard->has_open_row;
-    if (!shard->has_open_row) {
+    shard->life.acquired_ns = env_now_ns(shard->env);
+    shard->life.has_open_segment = shard->life.has_open_row;
+    if (!shard->life.has_open_row) {
         const struct log_segment *last = segment_map_last(&shard->segments);
 
-        replay(shard, last == NULL ? shard->meta_trim : last->row.base + last->row.length);
+        replay(
+            shard, last == NULL ? shard->retention.meta_trim : last->row.base + last->row.length);
         return;
     }
     sm_move(&shard->sm, SHARD_FENCING);
-    shard->is_fencing = true;
-    shard->fence.env = shard->env;
-    shard->fence.link = shard->options.link;
-    shard->fence.owner = shard->options.owner;
-    shard->fence.epoch = shard->epoch;
-    shard->fence.ack_quorum = shard->options.ack_quorum;
-    shard->fence.segment = shard->open_row;
-    shard->fence.is_quiet = !shard_is_told(shard->options.alike_count);
-    shard->fence.done = on_fenced;
-    log_fence_submit(&shard->fence);
+    shard->life.is_fencing = true;
+    shard->life.fence.env = shard->env;
+    shard->life.fence.link = shard->options.link;
+    shard->life.fence.owner = shard->options.owner;
+    shard->life.fence.epoch = shard->epoch;
+    shard->life.fence.ack_quorum = shard->options.ack_quorum;
+    shard->life.fence.segment = shard->open_row;
+    shard->life.fence.is_quiet = !shard_is_told(shard->options.alike_count);
+    shard->life.fence.done = on_fenced;
+    log_fence_submit(&shard->life.fence);
+}
+
+void shard_loss_report(const struct shard *shard, struct shard_report *out)
+{
+    *out = shard->life.report;
+    if (shard_is_serving(shard))
+        shard_loss_of_core(&shard->options, &shard->segments, &shard->core, out);
+    else if (shard->life.is_fencing)
+        shard_loss_of_fence(&shard->life.fence, out);
+    else if (shard->life.is_replaying)
+        shard_loss_of_read(&shard->life.replay, out);
+    else if (out->state == 0)
+        out->state = SHARD_REPORT_OPENS;
+    out->shard = shard->options.id;
+    out->epoch = shard->epoch;
 }
 
 struct shard *shard_create(const struct shard_options *options)
@@ -363,15 +395,15 @@ struct shard *shard_create(const struct shard_options *options)
     shard->core.drift_ms = options->drift_ms;
     shard->core.retention_ms = options->retention_ms;
     if (options->standby != NULL)
-        standby_give(options->standby, &shard->core, &shard->replay.prefix);
+        standby_give(options->standby, &shard->core, &shard->life.replay.prefix);
     shard->options.standby = NULL;
     segment_map_init(&shard->segments, options->env->mem);
-    shard->gauges.mem = options->env->mem;
+    shard->sleep.gauges.mem = options->env->mem;
     shard->command.env = shard->env;
     shard->command.meta = options->meta;
     log_command_init(&shard->command);
-    shard->load_bytes_max = (uint32_t)u64_min(LOAD_BYTES_MAX, limits.cache_bytes_max / LOAD_SHARE);
-    shard->started_ns = env_now_ns(shard->env);
+    shard->loads.bytes_max = (uint32_t)u64_min(LOAD_BYTES_MAX, limits.cache_bytes_max / LOAD_SHARE);
+    shard->life.started_ns = env_now_ns(shard->env);
     shard_command(
         shard, &shard->command, &(struct meta_command){ .type = META_SHARD_ACQUIRE }, on_acquired);
     return shard;
@@ -382,29 +414,25 @@ struct shard *shard_create(const struct shard_options *options)
 static void shard_destroy(struct shard *shard)
 {
     struct env *env = shard->env;
-    void (*closed)(void *context) = shard->closed;
-    void *context = shard->closed_context;
+    void (*closed)(void *context) = shard->life.closed;
+    void *context = shard->life.closed_context;
 
+    ASSERT(shard->sm.now == SHARD_OVER);
+    for (uint32_t i = 0; i < ARRAY_COUNT(shard->ops.waiters); i++)
+        ASSERT(shard->ops.waiters[i] == NULL);
     env_timer_stop(env, &shard->expiry);
-    env_timer_stop(env, &shard->rest);
+    env_timer_stop(env, &shard->ops.rest);
     env_timer_stop(env, &shard->measure);
-    env_timer_stop(env, &shard->unread.yield);
-    env_timer_stop(env, &shard->linger);
-    env_timer_stop(env, &shard->close_timer);
+    env_timer_stop(env, &shard->linger.timer);
+    env_timer_stop(env, &shard->life.close_timer);
     core_interest_forget(&shard->core);
-    shard_timer_deinit(shard);
-    shard_load_deinit(&shard->half_load);
-    shard_load_deinit(&shard->topic_expiry.load);
+    shard_load_deinit_all(shard);
     shard_unread_deinit(shard);
-    shard_summary_deinit(shard);
-    shard_fetch_deinit(shard);
-    if (shard->is_retention_on)
-        log_reader_deinit(&shard->retention_reader);
     if (shard->is_log_on)
         shard_log_deinit(&shard->log);
-    shard_core_deinit(&shard->core);
+    core_dispatch_deinit(&shard->core);
     segment_map_deinit(&shard->segments);
-    bill_buffer_free(&shard->gauges);
+    bill_buffer_free(&shard->sleep.gauges);
     mem_free(env->mem, shard);
     if (closed != NULL)
         closed(context);
@@ -447,9 +475,9 @@ static void on_sealed(struct log_command *op)
 /* All that was decided is durable and told: seal there. */
 static void seal_step(struct shard *shard)
 {
-    if (shard->is_abandoned && !shard_log_is_settled(&shard->log) &&
+    if (shard->life.is_abandoned && !shard_log_is_settled(&shard->log) &&
         log_command_is_idle(&shard->command)) {
-        shard->is_asleep = false; /* only a sealed log can sleep */
+        shard->sleep.is_asleep = false; /* only a sealed log can sleep */
         release(shard);
         return;
     }
@@ -462,7 +490,7 @@ static void seal_step(struct shard *shard)
 
 static void on_close_timer(struct env_timer *timer)
 {
-    struct shard *shard = CONTAINER_OF(timer, struct shard, close_timer);
+    struct shard *shard = CONTAINER_OF(timer, struct shard, life.close_timer);
 
     if (shard->sm.now == SHARD_OVER)
         return;
@@ -475,14 +503,12 @@ static void on_close_timer(struct env_timer *timer)
 /* No roll and no trim begins any more; false: one is still in flight. */
 static bool stop_upkeep(struct shard *shard)
 {
-    bool is_idle = shard_timer_stop(shard);
+    bool is_idle = shard_load_stop_all(shard, true);
 
-    is_idle &= shard_load_stop(&shard->half_load);
-    is_idle &= shard_load_stop(&shard->topic_expiry.load);
-    is_idle &= shard_load_stop(&shard->unread.load);
-    is_idle &= shard_summary_stop(shard);
-    env_timer_stop(shard->env, &shard->trouble);
-    return shard_retention_stop(shard) && is_idle && !shard->is_probing;
+    env_timer_stop(shard->env, &shard->timers.timer);
+    shard_summary_stop(shard);
+    is_idle &= shard_roll_stop(shard);
+    return shard_retention_stop(shard) && is_idle;
 }
 
 /* Everything ends; what is in flight comes back first. */
@@ -491,16 +517,17 @@ static bool stop_all(struct shard *shard)
     bool is_idle = stop_upkeep(shard);
 
     log_command_cancel(&shard->command);
-    is_idle &= shard_fetch_stop(shard);
-    if (shard->is_fencing)
-        log_fence_cancel(&shard->fence);
-    shard->is_fencing = false;
-    if (shard->is_replaying)
-        log_replay_cancel(&shard->replay);
+    env_timer_stop(shard->env, &shard->fetch.tick);
+    is_idle &= shard_load_stop_all(shard, false);
+    if (shard->life.is_fencing)
+        log_fence_cancel(&shard->life.fence);
+    shard->life.is_fencing = false;
+    if (shard->life.is_replaying)
+        log_replay_cancel(&shard->life.replay);
     if (shard->is_log_on && !shard->log.is_closing)
         shard_log_close(&shard->log);
-    return is_idle && log_command_is_idle(&shard->command) && !shard->is_replaying &&
-           (!shard->is_log_on || shard->is_log_idle);
+    return is_idle && log_command_is_idle(&shard->command) && !shard->life.is_replaying &&
+           (!shard->is_log_on || shard->life.is_log_idle);
 }
 
 /* Acquired, or about to be, and not serving yet: the epoch is given back as it is, a segment that
@@ -517,12 +544,13 @@ static bool give_back_step(struct shard *shard)
 
 bool shard_life_close_step(struct shard *shard)
 {
-    if (shard->is_release && shard->sm.now < SHARD_SERVING && give_back_step(shard))
+    if (shard->life.is_release && shard->sm.now < SHARD_SERVING && give_back_step(shard))
         return false;
-    bool gives_up_roll = shard->is_abandoned && !shard_log_is_settled(&shard->log);
-    if (shard->sm.now == SHARD_ROLLING && shard->is_release && !gives_up_roll)
+    bool gives_up_roll = shard->life.is_abandoned && !shard_log_is_settled(&shard->log);
+    if (shard->sm.now == SHARD_ROLLING && shard->life.is_release && !gives_up_roll)
         return false; /* its answer first; close_timer bounds it */
-    if ((shard->sm.now == SHARD_SERVING || shard->sm.now == SHARD_ROLLING) && shard->is_release) {
+    if ((shard->sm.now == SHARD_SERVING || shard->sm.now == SHARD_ROLLING) &&
+        shard->life.is_release) {
         sm_move(&shard->sm, SHARD_SEALING);
         (void)stop_upkeep(shard);
     }
@@ -532,7 +560,7 @@ bool shard_life_close_step(struct shard *shard)
         return false;
     if (shard->sm.now != SHARD_OVER)
         shard_life_over(shard, STATUS_CANCELLED);
-    if (!stop_all(shard) || shard->waiters[WAITER_FINISHED] != NULL || shard->is_turning)
+    if (!stop_all(shard) || shard->ops.waiters[WAITER_FINISHED] != NULL || shard->is_turning)
         return false;
     shard_destroy(shard);
     return true;
@@ -540,18 +568,18 @@ bool shard_life_close_step(struct shard *shard)
 
 void shard_abandon(struct shard *shard)
 {
-    shard->is_abandoned = true;
+    shard->life.is_abandoned = true;
 }
 
 void shard_close(struct shard *shard, bool release, void (*closed)(void *context), void *context)
 {
     ASSERT(!shard->is_closing);
     shard->is_closing = true;
-    shard->is_release = release && shard->sm.now != SHARD_OVER;
-    shard->closed = closed;
-    shard->closed_context = context;
+    shard->life.is_release = release && shard->sm.now != SHARD_OVER;
+    shard->life.closed = closed;
+    shard->life.closed_context = context;
     core_interest_forget(&shard->core);
-    if (shard->is_release)
-        env_timer_after_ms(shard->env, &shard->close_timer, RELEASE_MS_MAX, on_close_timer);
+    if (shard->life.is_release)
+        env_timer_after_ms(shard->env, &shard->life.close_timer, RELEASE_MS_MAX, on_close_timer);
     shard_turn_later(shard);
 }

@@ -1,7 +1,7 @@
-/* What a shard that does not open says about it, for a person who is to accept the loss, or to
- * start the node that has what is missing. */
+/* See shard_loss.h. */
+#include "compute/shard/shard_loss.h"
+
 #include "compute/shard/log/log_sets.h"
-#include "compute/shard/shard_private.h"
 
 #define UNREADABLE_MS 60000u /* a consumer has met it so recently */
 
@@ -28,7 +28,7 @@ static enum shard_report_state state_of(const struct log_recover *recover, bool 
     return SHARD_REPORT_OPENS;
 }
 
-static void fence_report(const struct log_fence *fence, struct shard_report *out)
+void shard_loss_of_fence(const struct log_fence *fence, struct shard_report *out)
 {
     const struct meta_segment *segment = &fence->segment;
     struct shard_report_loss *loss = &out->losses[0];
@@ -56,22 +56,17 @@ static void fence_report(const struct log_fence *fence, struct shard_report *out
     }
 }
 
-void shard_loss_fenced(struct shard *shard)
-{
-    fence_report(&shard->fence, &shard->report);
-}
-
 /* ---- blocks in the middle -------------------------------------------------------------------- */
 
 /* Log positions [first, end) of one segment. */
-static void add_blocks(
-    const struct shard *shard, uint64_t first, uint64_t end, struct shard_report *out)
+static void add_blocks(const struct storage_link *link, const struct segment_map *segments,
+    uint64_t first, uint64_t end, struct shard_report *out)
 {
-    struct meta_segment segment = segment_map_find(&shard->segments, first)->row;
+    struct meta_segment segment = segment_map_find(segments, first)->row;
     const struct meta_segment *row = &segment;
     struct shard_report_loss *loss = &out->losses[out->loss_count++];
 
-    (void)log_sets_follow(shard->options.link->sets, &segment);
+    (void)log_sets_follow(link->sets, &segment);
     *loss = (struct shard_report_loss){ .segment = row->id,
         .base = row->base,
         .first = first - row->base,
@@ -81,113 +76,76 @@ static void add_blocks(
         struct shard_report_replica *replica = &loss->replicas[i];
 
         replica->node = row->replicas[i];
-        replica->is_there = rpc_peers_is_up(shard->options.link->peers, replica->node);
-        replica->is_removed = rpc_peers_is_removed(shard->options.link->peers, replica->node);
+        replica->is_there = rpc_peers_is_up(link->peers, replica->node);
+        replica->is_removed = rpc_peers_is_removed(link->peers, replica->node);
     }
 }
 
-static void say_missing(const struct shard *shard, uint64_t first, uint64_t end)
+void shard_loss_say_missing(const struct shard_options *options, uint64_t first, uint64_t end)
 {
-    unsigned long long id = (unsigned long long)shard->options.id.value;
+    unsigned long long id = (unsigned long long)options->id.value;
 
-    LOG_EVENT(shard->env, LOG_ERROR, "data.suspect",
+    LOG_EVENT(options->env, LOG_ERROR, "data.suspect",
         "shard=%llu why=no_replica position=%llu blocks=%llu look=\"tidectl shard accept-loss %llu "
         "--dry-run\"",
         id, (unsigned long long)first, (unsigned long long)(end - first), id);
 }
 
-void shard_loss_unreadable(struct shard *shard, uint64_t position, enum status status)
+void shard_loss_of_replay(
+    const struct shard_options *options, const struct log_replay *replay, struct shard_report *out)
 {
-    bool is_told = shard_is_told(shard->unreadable_count++);
-
-    core_receive_unreadable(&shard->core, position, status);
-    if (status == STATUS_CORRUPT && is_told &&
-        position >= shard->core.state.trim) /* else retention has it */
-        say_missing(shard, position, position + 1);
-}
-
-void shard_loss_replayed(struct shard *shard)
-{
-    const struct log_replay *replay = &shard->replay;
-
-    shard->report =
-        (struct shard_report){ .state = SHARD_REPORT_LOST, .has_more = replay->has_more_losses };
+    *out = (struct shard_report){ .state = SHARD_REPORT_LOST, .has_more = replay->has_more_losses };
     for (uint32_t i = 0; i < replay->loss_count; i++) {
         const struct log_replay_loss *loss = &replay->losses[i];
 
-        add_blocks(shard, loss->first, loss->end, &shard->report);
+        add_blocks(replay->link, replay->segments, loss->first, loss->end, out);
         if (!replay->is_quiet)
-            say_missing(shard, loss->first, loss->end);
+            shard_loss_say_missing(options, loss->first, loss->end);
     }
 }
 
-void shard_loss_given_up(struct shard *shard)
+static void say_lost(
+    const struct shard_options *options, struct shard_state_lost *lost, const char *kind)
 {
-    shard->core.state.has_gap = false; /* what is written from here on fits */
-    shard->wants_checkpoint = true;    /* so that the next owner begins behind the gap */
-    LOG_EVENT(shard->env, LOG_ERROR, "data.given_up", "shard=%llu epoch=%llu blocks=%llu",
-        (unsigned long long)shard->options.id.value, (unsigned long long)shard->epoch,
-        (unsigned long long)shard->replay.gap_count);
-}
-
-static void say_lost(struct shard *shard, struct shard_state_lost *lost, const char *kind)
-{
-    if (lost->count == 0 || !shard_is_serving(shard))
+    if (lost->count == 0)
         return;
-    LOG_EVENT(shard->env, LOG_ERROR, "data.waiting_lost",
+    LOG_EVENT(options->env, LOG_ERROR, "data.waiting_lost",
         "shard=%llu topic_id=%llu kind=%s messages=%llu",
-        (unsigned long long)shard->options.id.value, (unsigned long long)lost->topic.value, kind,
+        (unsigned long long)options->id.value, (unsigned long long)lost->topic.value, kind,
         (unsigned long long)lost->count);
-    if (shard->options.lost_count != NULL)
-        *shard->options.lost_count += lost->count;
+    if (options->lost_count != NULL)
+        *options->lost_count += lost->count;
     lost->count = 0;
 }
 
-void shard_loss_turn(struct shard *shard)
+void shard_loss_say_lost(const struct shard_options *options, struct shard_core *core)
 {
-    say_lost(shard, &shard->core.state.timers.lost, "delayed");
-    say_lost(shard, &shard->core.lost_halves, "half");
+    say_lost(options, &core->state.timers.lost, "delayed");
+    say_lost(options, &core->lost_halves, "half");
 }
 
-/* The block that is read now: a replica that may have it is away. */
-static void replay_report(const struct shard *shard, struct shard_report *out)
+void shard_loss_of_read(const struct log_replay *replay, struct shard_report *out)
 {
-    const struct log_reader *reader = &shard->replay.readers[shard->replay.turn];
+    const struct log_reader *reader = &replay->readers[replay->turn];
     const struct meta_segment *row = &reader->segment;
 
     if (log_reader_is_idle(reader) || !reader->is_patient)
         return;
     *out = (struct shard_report){ .state = SHARD_REPORT_WAITS };
-    add_blocks(shard, reader->position,
-        row->state == META_SEGMENT_SEALED ? row->base + row->length : shard->end, out);
+    add_blocks(replay->link, replay->segments, reader->position,
+        row->state == META_SEGMENT_SEALED ? row->base + row->length : replay->end, out);
 }
 
-/* It serves, and messages in a block cannot be given to anybody. */
-static void serving_report(const struct shard *shard, struct shard_report *out)
+void shard_loss_of_core(const struct shard_options *options, const struct segment_map *segments,
+    const struct shard_core *core, struct shard_report *out)
 {
-    const struct shard_core *core = &shard->core;
     uint64_t position = core->unreadable_position;
 
     *out = (struct shard_report){ .state = SHARD_REPORT_SERVES };
     if (core->unreadable_status != STATUS_CORRUPT || position < core->state.trim ||
         core->now_ms > core->unreadable_until_ms + UNREADABLE_MS ||
-        segment_map_find(&shard->segments, position) == NULL)
+        segment_map_find(segments, position) == NULL)
         return;
     out->state = SHARD_REPORT_LOST;
-    add_blocks(shard, position, position + 1, out);
-}
-
-void shard_loss_report(const struct shard *shard, struct shard_report *out)
-{
-    *out = shard->report;
-    if (shard_is_serving(shard))
-        serving_report(shard, out);
-    else if (shard->is_fencing)
-        fence_report(&shard->fence, out);
-    else if (shard->is_replaying)
-        replay_report(shard, out);
-    else if (out->state == 0)
-        out->state = SHARD_REPORT_OPENS;
-    out->shard = shard->options.id;
-    out->epoch = shard->epoch;
+    add_blocks(options->link, segments, position, position + 1, out);
 }

@@ -4,7 +4,6 @@
 #include "compute/shard/shard.h"
 #include "net/proto/bill.h"
 #include "net/proto/quota.h"
-#include "net/proto/space.h"
 
 /* By what usage is counted from now on. Until it is told nothing is metered. */
 void shard_meter_rules(struct shard *shard, const struct capacity *capacity);
@@ -14,7 +13,3 @@ struct quota_load shard_meter_load(const struct shard *shard, uint64_t second);
 void shard_meter_settled(struct shard *shard, uint64_t second);
 /* Adds a CUT and its SECONDs; the shard serves. It writes nothing. */
 void shard_meter_cut(struct shard *shard, const struct bill_ask *ask, struct bill_buffer *out);
-/* Compares the deleted bytes of a serving shard's log with its row. Call it regularly. True: they
- * differ, and the leader has to be told *out. */
-bool shard_meter_deleted(
-    struct shard *shard, const struct meta_shard *row, struct space_deleted *out);

@@ -2,7 +2,8 @@
 #include "compute/shard/shard_pace.h"
 
 #include "base/list.h"
-#include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/classic/core_read.h"
+#include "compute/shard/core/receive/core_receive.h"
 #include "compute/shard/shard_private.h"
 
 #define PACE_AFTER_SEND_NS 1000000000u
@@ -99,7 +100,7 @@ static uint64_t reader_count(const struct shard *shard)
     struct shard_waiter *waiter;
     uint64_t count = 0, last = 0;
 
-    DL_FOREACH(shard->waiters[WAITER_LOADING], waiter)
+    DL_FOREACH(shard->ops.waiters[WAITER_LOADING], waiter)
     {
         uint64_t group = shard_waiter_is_consumer(waiter) ? consumer_group(waiter).value : 0;
 
@@ -111,13 +112,13 @@ static uint64_t reader_count(const struct shard *shard)
 
 uint32_t shard_pace_load_bytes(struct shard *shard)
 {
-    uint64_t grown_bytes = shard->log.payload_bytes - shard->load_log_bytes;
+    uint64_t grown_bytes = shard->log.payload_bytes - shard->pacing.load_log_bytes;
 
-    shard->load_log_bytes = shard->log.payload_bytes;
+    shard->pacing.load_log_bytes = shard->log.payload_bytes;
     if (!shard_pace_is_sending(shard))
-        return shard->load_bytes_max;
+        return shard->loads.bytes_max;
     return (uint32_t)u64_min(
-        shard->load_bytes_max, PACE_LOAD_BYTES + 2 * grown_bytes * reader_count(shard));
+        shard->loads.bytes_max, PACE_LOAD_BYTES + 2 * grown_bytes * reader_count(shard));
 }
 
 static struct shard_pace_group *group_of(struct shard_pace *pace, struct group_id group)
@@ -136,15 +137,16 @@ static void count_held(struct shard_waiter *waiter, bool is_held)
         if (!block->is_cold)
             continue;
         if (is_held && block->paced_count++ == 0)
-            shard->paced_bytes += raw_block_memory_bytes(block);
+            shard->pacing.paced_bytes += raw_block_memory_bytes(block);
         if (!is_held && --block->paced_count == 0)
-            shard->paced_bytes -= raw_block_memory_bytes(block);
+            shard->pacing.paced_bytes -= raw_block_memory_bytes(block);
     }
 }
 
 static bool holds_much(const struct shard *shard)
 {
-    return shard->paced_bytes > raw_cache_cold_bytes_max(&shard->core.cache) / PACE_HELD_SHARE;
+    return shard->pacing.paced_bytes >
+           raw_cache_cold_bytes_max(&shard->core.cache) / PACE_HELD_SHARE;
 }
 
 bool shard_pace_defers_load(const struct shard *shard, struct shard_waiter *waiter)
@@ -225,9 +227,9 @@ void shard_pace_closed(struct shard *shard)
 {
     struct shard_pace *pace = shard->options.pace;
 
-    if (shard->is_hurried && pace != NULL && pace->waiters != NULL)
+    if (shard->pacing.is_hurried && pace != NULL && pace->waiters != NULL)
         env_timer_after_ms(shard->env, &pace->timer, 0, pace_on_turn);
-    shard->is_hurried = false;
+    shard->pacing.is_hurried = false;
 }
 
 void shard_pace_appended(struct shard_op *op)
@@ -239,14 +241,14 @@ void shard_pace_appended(struct shard_op *op)
         is_behind = takes_backlog(&op->wait);
     else if (op->wait.kind == SHARD_OP_ACK && pace != NULL)
         is_behind = group_of(pace, ((struct shard_ack *)op)->group)->waiting_count > 0;
-    op->shard->is_hurried |= !is_behind;
+    op->shard->pacing.is_hurried |= !is_behind;
 }
 
 bool shard_pace_is_patient(const struct shard *shard)
 {
     const struct shard_pace *pace = shard->options.pace;
 
-    return pace != NULL && pace->waiters != NULL && !shard->is_hurried &&
+    return pace != NULL && pace->waiters != NULL && !shard->pacing.is_hurried &&
            shard->sm.now == SHARD_SERVING && !shard->is_closing && is_sending(pace, shard->env);
 }
 

@@ -17,7 +17,7 @@
 #pragma once
 
 #include "base/env.h"
-#include "net/proto/ids.h"
+#include "compute/shard/core/operation.h"
 
 /* Beyond it the oldest leaves at once. */
 #define SHARD_PACE_WAITERS_MAX 100u
@@ -49,3 +49,26 @@ struct shard_pace {
     int32_t credit;            /* thousandths of a message, earned by time */
     struct shard_pace_group groups[SHARD_PACE_GROUPS];
 };
+
+/* One shard's part in it. Zeroed. */
+struct shard_pacing {
+    uint64_t paced_bytes;    /* of the loaded blocks that answers hold while they wait */
+    uint64_t load_log_bytes; /* the log's `payload_bytes` at the last load */
+    bool is_hurried;         /* the open block has more than records of groups that catch up */
+};
+
+void shard_pace_sent(struct shard *shard, uint32_t message_count);
+void shard_pace_appended(struct shard_op *op);         /* it waits for the open block */
+bool shard_pace_is_patient(const struct shard *shard); /* that block may wait for a send's */
+void shard_pace_closed(struct shard *shard);           /* it has closed */
+/* A receive or a pull that is durable. True: it is told later. */
+bool shard_pace_holds(struct shard_op *op);
+bool shard_pace_is_sending(const struct shard *shard);    /* sends keep coming to its node */
+bool shard_pace_has_neighbour(const struct shard *shard); /* those of another instance do */
+/* How much the load that begins now may bring, packed. */
+uint32_t shard_pace_load_bytes(struct shard *shard);
+/* True: no load begins for it now. NULL: for a block that a receive passed over. */
+bool shard_pace_defers_load(const struct shard *shard, struct shard_waiter *waiter);
+void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter);
+/* Those of this shard are told in its next turn. They are durable, so they keep their outcome. */
+void shard_pace_release(struct shard *shard);

@@ -1,27 +1,12 @@
-/* What keeps a log short: checkpoints, by bytes of log or when a trim needs one, and trims.
- *
- * What is older than the instance's retention goes, by whole segments: a TRIM record says it in the
- * log, a command to meta, and storage nodes hear it from there.
- *
- * A trim never passes the checkpoint that a later owner starts from, which is the one that the
- * log's last durable block names. So either the TRIM record is durable first (its own block names
- * the newest one), or, where no record gets through (a full quorum, a segment that cannot be rolled
- * or opened because there are too many), meta is told first and the trim goes only as far as a
- * durable block has named a checkpoint. The record comes later then, from this owner or the next.
- *
- * Nor does it pass a block whose messages outlive retention: core/state/hold.h.
- *
- * A beginning of the log that holds only deleted topics and removed messages goes without waiting
- * for its age (net/proto/space.h).
- *
- * When its last message has gone a shard writes nothing more: what else is in its log stays, as
- * long as it is in few segments and blocks. */
-#include "compute/shard/shard_private.h"
+/* See shard_retention.h. */
+#include "compute/shard/shard_retention.h"
 
-#include "compute/shard/core/ops/core_footprint.h"
-#include "compute/shard/core/loss/core_loss.h"
-#include "compute/shard/core/state/hold.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/ops/core_loss.h"
+#include "compute/shard/core/retention/hold.h"
+#include "compute/shard/core/state/usage/footprint_fold.h"
 #include "compute/shard/log/log_sets.h"
+#include "compute/shard/shard_private.h"
 
 #define LOOK_MS_MIN 1000u /* how often retention looks: an eighth of it, within these */
 #define LOOK_MS_MAX 60000u
@@ -35,60 +20,26 @@
 
 /* ---- checkpoints --------------------------------------------------------------------- */
 
-void shard_checkpoint_write(struct shard *shard)
+void shard_retention_on_durable(struct shard *shard)
 {
-    struct shard_core *core = &shard->core;
+    uint64_t trim_limit = shard->checkpoint.trim_limit;
 
-    if ((!shard_core_wants_checkpoint(core) && !shard->wants_checkpoint) ||
-        shard->has_checkpoint_end)
-        return;
-    if (!core->checkpoint.is_open && core->open == NULL && !shard->wants_checkpoint)
-        return; /* never begun on an idle shard by itself */
-    bool is_whole = shard_core_checkpoint_step(core);
-    if (BUG(shard->env, checkpoint_named_early))
-        shard->log.checkpoint = 1 + core->checkpoint_begin;
-    if (!is_whole)
-        return;
-    shard->has_checkpoint_end = true;
-    shard->wants_checkpoint = false; /* if it began too early, retention wants another one */
-    shard->checkpoint_begin = core->checkpoint_begin;
-    shard->checkpoint_end = shard_core_position(core);
-    shard->held_next = hold_lowest(&core->state);
-}
-
-void shard_checkpoint_on_durable(struct shard *shard)
-{
-    struct shard_log *log = &shard->log;
-
-    if (shard->has_checkpoint_end && log->durable > shard->checkpoint_end) {
-        shard->has_checkpoint_end = false;
-        log->checkpoint = 1 + shard->checkpoint_begin;
-        shard->held = shard->held_next;
-        shard->announced_by = log->next_position;
-        shard->is_retention_due = true;
-        LOG_EVENT(shard->env, LOG_INFO, "checkpoint.durable",
-            "shard=%llu begin=%llu end=%llu index_pages=%llu",
-            (unsigned long long)shard->options.id.value,
-            (unsigned long long)shard->checkpoint_begin, (unsigned long long)shard->checkpoint_end,
-            (unsigned long long)shard->core.paging.page_count);
-    }
-    if (log->checkpoint != 0 && log->durable > shard->announced_by) {
-        if (shard->cold.has_bucket && shard->trim_limit != log->checkpoint - 1) {
-            shard->cold.is_due = true;
-            shard_turn_later(shard);
-        }
-        shard->trim_limit = log->checkpoint - 1; /* a later owner starts there, not before */
+    shard->retention.is_due |=
+        shard_checkpoint_on_durable(&shard->checkpoint, &shard->core, &shard->log);
+    if (shard->cold.has_bucket && shard->checkpoint.trim_limit != trim_limit) {
+        shard->cold.is_due = true;
+        shard_turn_later(shard);
     }
 }
 
 /* The next block names the newest checkpoint. If nobody sends, one has to be written for it: when
  * the disks are full it is too late, and then no trim may pass the checkpoint before. */
-void shard_checkpoint_name(struct shard *shard)
+void shard_retention_name_checkpoint(struct shard *shard)
 {
     const struct shard_log *log = &shard->log;
 
     if (shard->sm.now != SHARD_SERVING || shard->is_closing || shard->core.open != NULL ||
-        log->checkpoint == 0 || log->next_position != shard->announced_by)
+        log->checkpoint == 0 || log->next_position != shard->checkpoint.announced_by)
         return;
     (void)shard_core_barrier(&shard->core);
     shard_turn_later(shard);
@@ -98,25 +49,26 @@ void shard_checkpoint_name(struct shard *shard)
 
 static void on_trimmed(struct log_command *op)
 {
-    struct shard *shard = CONTAINER_OF(op, struct shard, trim);
+    struct shard *shard = CONTAINER_OF(op, struct shard, retention.trim);
 
     shard_turn_later(shard);
     if (op->status != STATUS_OK || shard->is_closing)
         return;
-    shard->meta_trim = u64_max(shard->meta_trim, op->command.position);
-    segment_map_trim(&shard->segments, shard->meta_trim);
+    shard->retention.meta_trim = u64_max(shard->retention.meta_trim, op->command.position);
+    segment_map_trim(&shard->segments, shard->retention.meta_trim);
     shard_retention_count(shard);
     if (shard->sm.now == SHARD_SERVING)
         shard_retention_serve(shard); /* asked while it opened, answered now */
     LOG_EVENT(shard->env, LOG_INFO, "log.trimmed", "shard=%llu position=%llu",
-        (unsigned long long)shard->options.id.value, (unsigned long long)shard->meta_trim);
+        (unsigned long long)shard->options.id.value,
+        (unsigned long long)shard->retention.meta_trim);
 }
 
 static void tell_meta(struct shard *shard, uint64_t position)
 {
-    if (position <= shard->meta_trim || !log_command_is_idle(&shard->trim))
+    if (position <= shard->retention.meta_trim || !log_command_is_idle(&shard->retention.trim))
         return;
-    shard_command(shard, &shard->trim,
+    shard_command(shard, &shard->retention.trim,
         &(struct meta_command){ .type = META_SHARD_TRIM, .position = position }, on_trimmed);
 }
 
@@ -129,9 +81,9 @@ static void scan_turn(struct shard *shard)
 
     if (scan->end == 0 || shard->log.durable < scan->written_end)
         return;
-    shard->is_retention_due |= scan->end > shard->scanned;
-    shard->scanned = u64_max(shard->scanned, scan->end);
-    if (shard->log.is_full && shard->meta_trim < scan->end)
+    shard->retention.is_due |= scan->end > shard->retention.scanned;
+    shard->retention.scanned = u64_max(shard->retention.scanned, scan->end);
+    if (shard->log.is_full && shard->retention.meta_trim < scan->end)
         return;
     scan->end = 0;
     shard_turn_later(shard);
@@ -143,10 +95,10 @@ static void look_at_space(struct shard *shard)
     uint64_t now_ns = env_now_ns(shard->env);
 
     if (shard->log.is_full)
-        shard->full_ns = now_ns;
+        shard->retention.full_ns = now_ns;
     bool is_tight = shard->log.is_full ||
-                    (shard->core.is_tight &&
-                        (now_ns - shard->full_ns) / 1000000u < shard->options.retention_ms);
+                    (shard->core.is_tight && (now_ns - shard->retention.full_ns) / 1000000u <
+                                                 shard->options.retention_ms);
     if (is_tight != shard->core.is_tight)
         shard->core.state.timers.look_ms = 0;
     shard->core.is_tight = is_tight;
@@ -154,29 +106,30 @@ static void look_at_space(struct shard *shard)
 
 uint64_t shard_retention_held_ms(const struct shard *shard)
 {
-    if (shard->core.carry_below == 0 || shard->stuck_ns == 0)
+    if (shard->core.carry_below == 0 || shard->retention.stuck_ns == 0)
         return 0;
-    return (env_now_ns(shard->env) - shard->stuck_ns) / 1000000u;
+    return (env_now_ns(shard->env) - shard->retention.stuck_ns) / 1000000u;
 }
 
 /* hold_ask(), and says when that does not get on. */
 static bool ask_holders(struct shard *shard, uint64_t end)
 {
     uint64_t lowest = hold_lowest(&shard->core.state);
-    bool was_held = shard->core.carry_below != 0 && shard->stuck_ns != 0, is_held = lowest < end;
+    bool was_held = shard->core.carry_below != 0 && shard->retention.stuck_ns != 0,
+         is_held = lowest < end;
 
     (void)hold_ask(&shard->core, u64_max(end, shard->cold.carry_below));
     if (!is_held) {
-        shard->stuck_ns = 0;
+        shard->retention.stuck_ns = 0;
         return false;
     }
-    if (!was_held || lowest != shard->stuck_position) {
-        shard->stuck_position = lowest;
-        shard->stuck_ns = env_now_ns(shard->env);
-        shard->is_stuck_told = false;
+    if (!was_held || lowest != shard->retention.stuck_position) {
+        shard->retention.stuck_position = lowest;
+        shard->retention.stuck_ns = env_now_ns(shard->env);
+        shard->retention.is_stuck_told = false;
     }
-    if (!shard->is_stuck_told && shard_retention_held_ms(shard) >= HELD_TOLD_MS) {
-        shard->is_stuck_told = true;
+    if (!shard->retention.is_stuck_told && shard_retention_held_ms(shard) >= HELD_TOLD_MS) {
+        shard->retention.is_stuck_told = true;
         LOG_EVENT(shard->env, LOG_WARN, "retention.held", "shard=%llu position=%llu expired=%llu",
             (unsigned long long)shard->options.id.value, (unsigned long long)lowest,
             (unsigned long long)end);
@@ -208,18 +161,57 @@ void shard_retention_turn(struct shard *shard)
     if (shard->core.carry_below != 0 &&
         hold_lowest(&shard->core.state) >= shard->core.carry_below) {
         shard->core.carry_below = 0;
-        shard->is_retention_due = true;
+        shard->retention.is_due = true;
     }
-    if (shard->cold.is_due || shard->is_retention_due)
+    if (shard->cold.is_due || shard->retention.is_due)
         shard_cold_turn(shard);
-    if (shard->is_retention_due) {
-        shard->is_retention_due = false;
+    if (shard->retention.is_due) {
+        shard->retention.is_due = false;
         shard_retention_look(shard);
     }
-    if (shard->log.durable > shard->trim_position)
+    if (shard->log.durable > shard->retention.trim_position)
         tell_meta(shard, shard->core.state.trim);
     else if (shard->log.is_full || shard->sm.now == SHARD_ROLLING)
-        tell_meta(shard, u64_min(shard->core.state.trim, shard->trim_limit));
+        tell_meta(shard, u64_min(shard->core.state.trim, shard->checkpoint.trim_limit));
+}
+
+/* ---- deleted topics and groups --------------------------------------------------------------- */
+
+bool shard_retention_is_told(const struct shard *shard)
+{
+    return shard_core_format(&shard->core) < FORMAT_MESSAGING ||
+           footprint_deleted(&shard->core.state.footprints).bytes ==
+               shard->retention.deleted_told_bytes;
+}
+
+bool shard_retention_deleted(
+    struct shard *shard, const struct meta_shard *row, struct space_deleted *out)
+{
+    const struct footprints *footprints = &shard->core.state.footprints;
+    const struct footprint_run deleted = footprint_deleted(footprints);
+    uint64_t now_ns = env_now_ns(shard->env);
+
+    if (deleted.bytes != shard->retention.deleted_seen_bytes ||
+        row->deleted.raw_bytes != shard->retention.deleted_told_bytes) {
+        shard->retention.deleted_seen_bytes = deleted.bytes;
+        shard->retention.deleted_told_bytes = row->deleted.raw_bytes;
+        shard->retention.is_due = true; /* it may roll or trim now */
+        shard_turn_later(shard);
+    }
+    if (shard_retention_is_told(shard)) {
+        shard->retention.deleted_untold_ns = 0;
+        return false;
+    }
+    if (shard->retention.deleted_untold_ns == 0)
+        shard->retention.deleted_untold_ns = now_ns;
+    const struct log_segment *last = segment_map_find(&shard->segments, deleted.last);
+    *out = (struct space_deleted){ .shard = shard->options.id.value,
+        .epoch = shard->epoch,
+        .raw_bytes = deleted.bytes,
+        .live_raw_bytes = footprint_live_bytes(footprints),
+        .last_seq = deleted.bytes == 0 || last == NULL ? 0 : last->row.id.seq,
+        .age_ms = (now_ns - shard->retention.deleted_untold_ns) / 1000000u };
+    return true;
 }
 
 /* ---- what has expired ---------------------------------------------------------------- */
@@ -285,7 +277,7 @@ static uint64_t deleted_end(const struct shard *shard)
     if (deleted.bytes == 0 || shard_core_format(core) < FORMAT_MESSAGING ||
         shard->sm.now == SHARD_OPENING)
         return 0;
-    uint64_t end = u64_min(core_footprint_needed(&core->state), core->next_position);
+    uint64_t end = u64_min(hold_needed(&core->state), core->next_position);
     if (BUG(shard->env, deleted_trims_live))
         end = core->next_position;
     const struct log_segment *segment = segment_map_find(&shard->segments, end);
@@ -309,11 +301,9 @@ static void add_deleted(struct shard *shard, struct expired *expired)
     if (end == 0 || shard->sm.now != SHARD_SERVING)
         return;
     if (end > open_base && shard->log.tail.sent_count > 0 &&
-        footprint_deleted(&shard->core.state.footprints).last >= open_base) {
-        shard->is_aged = true;
-        shard_turn_later(shard);
-    }
-    if (shard_meter_is_told(shard))
+        footprint_deleted(&shard->core.state.footprints).last >= open_base)
+        shard_roll_soon(shard);
+    if (shard_retention_is_told(shard))
         expired->end = u64_max(expired->end, u64_min(end, open_base));
 }
 
@@ -322,24 +312,24 @@ static void trim_expired(struct shard *shard, const struct expired *expired)
 {
     const struct shard_state *state = &shard->core.state;
     uint64_t newest = shard->log.checkpoint == 0 ? 0 : shard->log.checkpoint - 1;
-    uint64_t held = u64_max(shard->held, shard->scanned);
+    uint64_t held = u64_max(shard->checkpoint.held, shard->retention.scanned);
     uint64_t end = BUG(shard->env, trim_not_held) ? expired->end : u64_min(expired->end, held);
 
     if (!is_worth_trim(shard, expired)) {
         shard->core.carry_below = shard->cold.carry_below;
-        shard->stuck_ns = 0;
+        shard->retention.stuck_ns = 0;
         return;
     }
     if (shard->sm.now == SHARD_OPENING) {
-        tell_meta(shard, u64_min(end, shard->trim_limit));
+        tell_meta(shard, u64_min(end, shard->checkpoint.trim_limit));
         return;
     }
     bool is_held = ask_holders(shard, expired->end);
     if (is_held)
         shard_turn_later(shard);
-    if ((newest < end || (end < expired->end && !is_held)) && !shard->has_checkpoint_end &&
+    if ((newest < end || (end < expired->end && !is_held)) && !shard->checkpoint.is_pending &&
         !BUG(shard->env, quiet_shard_kept)) {
-        shard->wants_checkpoint = true;
+        shard->checkpoint.is_wanted = true;
         shard_turn_later(shard);
     }
     if (newest < end && !shard->log.is_full)
@@ -347,9 +337,11 @@ static void trim_expired(struct shard *shard, const struct expired *expired)
     uint64_t position = u64_min(end, newest);
     if (position <= state->trim || !shard_unread_allows_trim(shard, position))
         return;
+    ASSERT(position <= newest);
+    ASSERT(position <= held || BUG(shard->env, trim_not_held));
     core_loss_trim(&shard->core, position);
     shard_unread_look(shard);
-    shard->trim_position = shard_core_position(&shard->core);
+    shard->retention.trim_position = shard_core_position(&shard->core);
     shard_turn_later(shard);
 }
 
@@ -373,11 +365,20 @@ static void take_upload_times(struct shard *shard)
     }
 }
 
+static void on_looked(struct log_reader *reader);
+
 static void look_at(struct shard *shard, const struct log_segment *segment, bool at_first)
 {
-    shard->is_first_looked = at_first;
-    shard->retention_reader.position = segment->row.base + (at_first ? 0 : segment->row.length - 1);
-    log_reader_read(&shard->retention_reader);
+    struct log_reader *reader = shard_load_use(shard, &shard->retention.reader, on_looked);
+
+    ASSERT(segment->row.state == META_SEGMENT_SEALED);
+    ASSERT(segment->row.length > 0);
+    shard->retention.is_first_looked = at_first;
+    reader->is_indexed = false;
+    reader->bytes_max = 1;
+    reader->attempt_max = shard->options.replica_count;
+    reader->position = segment->row.base + (at_first ? 0 : segment->row.length - 1);
+    log_reader_read(reader);
 }
 
 /* Retention that is behind after pauses catches up at twice the pace, but only while somebody is
@@ -392,8 +393,8 @@ static void look_at(struct shard *shard, const struct log_segment *segment, bool
 static bool skip_pauses(struct shard *shard)
 {
     uint64_t retention_ms = shard->options.retention_ms;
-    uint64_t ran_ms = (env_now_ns(shard->env) - shard->segment_ns) / 1000000u;
-    uint64_t from_ms = shard->segment_ms; /* nothing from there on is older */
+    uint64_t ran_ms = (env_now_ns(shard->env) - shard->roll.segment_ns) / 1000000u;
+    uint64_t from_ms = shard->roll.segment_ms; /* nothing from there on is older */
 
     if (shard->core.kept_ms >= shard->core.now_ms || shard->sm.now != SHARD_SERVING)
         return false;
@@ -447,7 +448,7 @@ static void tell_age(struct shard *shard)
 
 static void on_looked(struct log_reader *reader)
 {
-    struct shard *shard = (struct shard *)reader->context;
+    struct shard *shard = CONTAINER_OF(reader, struct shard, retention.reader.log);
 
     shard_turn_later(shard);
     if (reader->status == STATUS_CANCELLED || shard->sm.now == SHARD_OVER || shard->is_closing)
@@ -455,7 +456,7 @@ static void on_looked(struct log_reader *reader)
     struct log_segment *segment = segment_map_find(&shard->segments, reader->position);
     if (segment == NULL)
         return;
-    if (shard->is_first_looked) {
+    if (shard->retention.is_first_looked) {
         if (reader->status == STATUS_OK && !reader->is_lost) {
             segment->first_time_ms = u64_max(1, reader->blocks[0].header.first_time_ms);
         } else if (reader->status == STATUS_CORRUPT || reader->is_lost) {
@@ -498,7 +499,7 @@ void shard_retention_look(struct shard *shard)
                  shard->sm.now == SHARD_ROLLING;
 
     if (!is_on || shard->is_closing || shard->options.retention_ms == 0 ||
-        !log_reader_is_idle(&shard->retention_reader))
+        !shard_load_is_idle(&shard->retention.reader))
         return;
     shard_core_time(&shard->core, shard_time_ms(shard));
     shard_core_keep(&shard->core, env_now_ns(shard->env));
@@ -537,7 +538,7 @@ bool shard_retention_is_done(struct shard *shard, uint64_t *oldest_ms)
     *oldest_ms = 1;
     if (shard->options.retention_ms != 0 &&
         (segment_to_look_at(shard, &expired) != NULL || is_worth_trim(shard, &expired) ||
-            deleted_end(shard) != 0 || shard->meta_trim < shard->core.state.trim))
+            deleted_end(shard) != 0 || shard->retention.meta_trim < shard->core.state.trim))
         return false;
     *oldest_ms = is_worth_trim(shard, &all) ? u64_max(shard->core.state.time_ms, 1) : 0;
     if (!is_worth_trim(shard, &(struct expired){ all.end, 0 }))
@@ -555,11 +556,11 @@ void shard_retention_count(struct shard *shard)
 {
     bool is_crowded = shard->segments.count >= META_SHARD_SEGMENTS_MAX;
 
-    if (is_crowded != shard->is_crowded)
+    if (is_crowded != shard->retention.is_crowded)
         LOG_EVENT(shard->env, is_crowded ? LOG_ERROR : LOG_WARN,
             is_crowded ? "log.crowded" : "log.not_crowded", "shard=%llu segments=%u",
             (unsigned long long)shard->options.id.value, shard->segments.count);
-    shard->is_crowded = is_crowded;
+    shard->retention.is_crowded = is_crowded;
     shard->core.is_full = shard->log.is_full || is_crowded;
     look_at_space(shard);
 }
@@ -578,19 +579,19 @@ static void on_look_timer(struct env_timer *timer);
 static void look_later(struct shard *shard)
 {
     /* While it opens, perhaps a trim is what it waits for. */
-    env_timer_after_ms(shard->env, &shard->look,
+    env_timer_after_ms(shard->env, &shard->retention.look,
         shard->sm.now == SHARD_OPENING ? LOOK_MS_MIN : shard_retention_period_ms(shard),
         on_look_timer);
 }
 
 static void on_look_timer(struct env_timer *timer)
 {
-    struct shard *shard = CONTAINER_OF(timer, struct shard, look);
+    struct shard *shard = CONTAINER_OF(timer, struct shard, retention.look);
 
     shard_expiry_look(shard);
     look_later(shard);
     look_at_space(shard);
-    shard_checkpoint_name(shard);
+    shard_retention_name_checkpoint(shard);
     if (shard_is_serving(shard))
         shard_cold_turn(shard);
     shard_roll_look(shard);
@@ -599,23 +600,14 @@ static void on_look_timer(struct env_timer *timer)
 
 void shard_retention_start(struct shard *shard)
 {
-    shard->is_retention_on = true;
-    shard->held = hold_lowest(&shard->core.state);
-    shard->trim.env = shard->env;
-    shard->trim.meta = shard->options.meta;
-    log_command_init(&shard->trim);
+    shard->retention.is_on = true;
+    shard->checkpoint.held = hold_lowest(&shard->core.state);
+    shard->retention.trim.env = shard->env;
+    shard->retention.trim.meta = shard->options.meta;
+    log_command_init(&shard->retention.trim);
     shard_cold_start(shard);
-    shard->retention_reader = (struct log_reader){ .env = shard->env,
-        .link = shard->options.link,
-        .segments = &shard->segments,
-        .inline_bytes = shard->core.limits.compress_inline_bytes,
-        .bytes_max = 1,
-        .attempt_max = shard->options.replica_count,
-        .done = on_looked,
-        .context = shard };
-    log_reader_init(&shard->retention_reader);
-    if (shard->replay.checkpoint != 0)
-        shard->trim_limit = shard->replay.checkpoint - 1;
+    if (shard->life.replay.checkpoint != 0)
+        shard->checkpoint.trim_limit = shard->life.replay.checkpoint - 1;
     look_later(shard);
 }
 
@@ -623,22 +615,20 @@ void shard_retention_serve(struct shard *shard)
 {
     /* That storage was full lately is in no log, but what a scan has left is. */
     shard->core.is_tight |= core_timer_has_early_walk(&shard->core);
-    shard->full_ns = env_now_ns(shard->env);
+    shard->retention.full_ns = env_now_ns(shard->env);
     shard_expiry_look(shard);
     shard_unread_look(shard);
-    if (shard->meta_trim <= shard->core.state.trim)
+    if (shard->retention.meta_trim <= shard->core.state.trim)
         return;
-    core_loss_trim(&shard->core, shard->meta_trim); /* meta was told first */
-    shard->trim_position = shard_core_position(&shard->core);
+    core_loss_trim(&shard->core, shard->retention.meta_trim); /* meta was told first */
+    shard->retention.trim_position = shard_core_position(&shard->core);
 }
 
 bool shard_retention_stop(struct shard *shard)
 {
-    if (!shard->is_retention_on)
+    if (!shard->retention.is_on)
         return true;
-    env_timer_stop(shard->env, &shard->look);
-    log_command_cancel(&shard->trim);
-    log_reader_cancel(&shard->retention_reader);
-    return shard_cold_stop(shard) && log_command_is_idle(&shard->trim) &&
-           log_reader_is_idle(&shard->retention_reader);
+    env_timer_stop(shard->env, &shard->retention.look);
+    log_command_cancel(&shard->retention.trim);
+    return shard_cold_stop(shard) && log_command_is_idle(&shard->retention.trim);
 }

@@ -1,5 +1,6 @@
-/* When a shard seals its segment and opens the next: by the segment's size and age, and away from
- * replicas that do not follow, whose nodes leave, or that share a zone without need. */
+/* See shard_roll.h. */
+#include "compute/shard/shard_roll.h"
+
 #include "compute/shard/shard_private.h"
 
 #define PROBE_MS            200u  /* a roll begins only if meta answered in that time */
@@ -55,7 +56,7 @@ static bool is_renewable(const struct shard *shard, uint8_t i)
     const struct log_replica *replica = &shard->log.replicas[i];
 
     return replica->is_lost &&
-           (replica->lost != STATUS_IO || shard->segment_lives != lives(shard)) &&
+           (replica->lost != STATUS_IO || shard->roll.segment_lives != lives(shard)) &&
            rpc_peers_is_up(shard->options.link->peers, replica->node);
 }
 
@@ -85,23 +86,23 @@ static bool needs_renewal(const struct shard *shard)
  * nodes with segments, so each further one in a row needs a segment that is twice as old. */
 static bool may_renew(const struct shard *shard)
 {
-    uint64_t age_ms = (env_now_ns(shard->env) - shard->segment_ns) / 1000000u;
+    uint64_t age_ms = (env_now_ns(shard->env) - shard->roll.segment_ns) / 1000000u;
 
-    return shard->vain_count == 0 ||
-           age_ms >= (uint64_t)RENEW_MS << u64_min(shard->vain_count - 1, RENEW_DOUBLINGS);
+    return shard->roll.vain_count == 0 ||
+           age_ms >= (uint64_t)RENEW_MS << u64_min(shard->roll.vain_count - 1, RENEW_DOUBLINGS);
 }
 
 /* Metadata has no space, or no leader: the segment goes on. Told rarely: many shards may try for
  * days. But an election is soon over, and a replica may be missing: the first waits are short. */
 static void roll_refused(struct shard *shard, enum status status)
 {
-    uint32_t count = ++shard->refused_count;
+    uint32_t count = ++shard->roll.refused_count;
     uint64_t wait_ms = u64_min(REFUSED_AGAIN_MS, PROBE_AGAIN_MS << u64_min(count - 1, 4));
 
     if ((count & (count - 1)) == 0)
         LOG_EVENT(shard->env, LOG_WARN, "segment.not_rolled", "shard=%llu status=%s count=%u",
             (unsigned long long)shard->options.id.value, status_name(status), count);
-    shard->probe_at_ns = env_now_ns(shard->env) + wait_ms * 1000000u;
+    shard->roll.probe_at_ns = env_now_ns(shard->env) + wait_ms * 1000000u;
     sm_move(&shard->sm, SHARD_SERVING);
     shard_log_hold(&shard->log, false);
     shard_storage_changed(shard);
@@ -124,7 +125,7 @@ static void on_rolled(struct log_command *op)
     struct segment_id id = sealed->row.id;
     if (status == STATUS_OK)
         status = shard_life_rows(shard, op->answer);
-    if (status == STATUS_OK && (!shard->has_open_row || segment_equal(shard->open_row.id, id)))
+    if (status == STATUS_OK && (!shard->life.has_open_row || segment_equal(shard->open_row.id, id)))
         status = STATUS_CORRUPT;
     if (status != STATUS_OK) {
         shard_life_over(
@@ -136,27 +137,27 @@ static void on_rolled(struct log_command *op)
 
         if (!segment_equal(segment->row.id, id))
             continue;
-        segment->first_time_ms = shard->segment_ms;
+        segment->first_time_ms = shard->roll.segment_ms;
         segment->last_time_ms = last_time_ms;
     }
     LOG_EVENT(shard->env, LOG_INFO, "segment.rolled", "shard=%llu epoch=%llu seq=%u base=%llu",
         (unsigned long long)shard->options.id.value, (unsigned long long)shard->epoch,
         shard->open_row.id.seq, (unsigned long long)shard->open_row.base);
     bool is_vain = needs_renewal(shard) ||
-                   (shard->next_count == 0 && late_replicas(shard, trouble_ns(shard)) != 0);
-    shard->vain_count = is_vain ? shard->vain_count + 1 : 0;
-    shard->refused_count = 0;
+                   (shard->roll.next_count == 0 && late_replicas(shard, trouble_ns(shard)) != 0);
+    shard->roll.vain_count = is_vain ? shard->roll.vain_count + 1 : 0;
+    shard->roll.refused_count = 0;
     if (BUG(shard->env, meter_doubled_at_roll))
         shard->core.state.meter.sent += shard->core.message_count;
-    if (shard->left_ns > shard->segment_ns) { /* a roll that was refused left nobody */
-        shard->tidied_ns = env_now_ns(shard->env);
-        shard->tidied_count++;
+    if (shard->roll.left_ns > shard->roll.segment_ns) { /* a roll that was refused left nobody */
+        shard->roll.tidied_ns = env_now_ns(shard->env);
+        shard->roll.tidied_count++;
     }
-    if (shard->is_spreading) {
-        shard->spread_ns = env_now_ns(shard->env);
-        shard->spread_count++;
-        shard->misplaced_ns = 0;
-        shard->is_spreading = false;
+    if (shard->roll.is_spreading) {
+        shard->roll.spread_ns = env_now_ns(shard->env);
+        shard->roll.spread_count++;
+        shard->roll.misplaced_ns = 0;
+        shard->roll.is_spreading = false;
     }
     sm_move(&shard->sm, SHARD_SERVING);
     shard_log_open(&shard->log, &shard->open_row);
@@ -169,10 +170,10 @@ static bool may_tidy(struct shard *shard)
 {
     uint64_t now_ns = env_now_ns(shard->env);
 
-    if (now_ns - shard->tidied_ns >= DAY_MS * UINT64_C(1000000))
-        shard->tidied_count = 0;
-    return now_ns - shard->segment_ns >=
-               shard_retention_period_ms(shard) * 1000000u * shard->tidied_count &&
+    if (now_ns - shard->roll.tidied_ns >= DAY_MS * UINT64_C(1000000))
+        shard->roll.tidied_count = 0;
+    return now_ns - shard->roll.segment_ns >=
+               shard_retention_period_ms(shard) * 1000000u * shard->roll.tidied_count &&
            storage_link_may_tidy(shard->options.link);
 }
 
@@ -238,7 +239,7 @@ static uint32_t spread_replicas(const struct shard *shard)
     for (uint8_t i = 0; i < log->tail.replica_count; i++) {
         if (!rpc_peers_is_up(shard->options.link->peers, log->replicas[i].node))
             return 0;
-        if ((shard->misplaced >> i & 1) != 0 && left_count++ < count_max)
+        if ((shard->roll.misplaced >> i & 1) != 0 && left_count++ < count_max)
             leave |= 1u << i;
     }
     return late_replicas(shard, 0) == 0 ? leave : 0;
@@ -254,17 +255,17 @@ static void choose_set(struct shard *shard)
 
     for (uint8_t i = 0; i < segment->replica_count && unwanted == 0; i++)
         leave |= (uint32_t)(shard->log.replicas[i].full_ns != 0) << i; /* as it rolls anyway */
-    if (unwanted == 0 && shard->is_spreading)
+    if (unwanted == 0 && shard->roll.is_spreading)
         leave |= spread_replicas(shard);
-    shard->next_count = 0;
+    shard->roll.next_count = 0;
     if (leave != 0 && shard->options.replace != NULL &&
-        shard->options.replace(segment, leave, shard->next_set, shard->options.context)) {
-        shard->next_count = segment->replica_count;
-        shard->left_ns = now_ns;
-    } else if (unwanted == 0 && shard->left_ns != 0 &&
-               now_ns - shard->left_ns < LEFT_MS * 1000000ull) {
-        shard->next_count = segment->replica_count;
-        memcpy(shard->next_set, segment->replicas, sizeof(shard->next_set));
+        shard->options.replace(segment, leave, shard->roll.next_set, shard->options.context)) {
+        shard->roll.next_count = segment->replica_count;
+        shard->roll.left_ns = now_ns;
+    } else if (unwanted == 0 && shard->roll.left_ns != 0 &&
+               now_ns - shard->roll.left_ns < LEFT_MS * 1000000ull) {
+        shard->roll.next_count = segment->replica_count;
+        memcpy(shard->roll.next_set, segment->replicas, sizeof(shard->roll.next_set));
     }
 }
 
@@ -277,21 +278,21 @@ static bool is_stuck(struct shard *shard)
     uint32_t late_count = 0;
 
     if (needs_renewal(shard))
-        return env_now_ns(shard->env) - shard->rolling_ns >= SETTLE_MS * UINT64_C(1000000);
+        return env_now_ns(shard->env) - shard->roll.rolling_ns >= SETTLE_MS * UINT64_C(1000000);
     for (uint8_t i = 0; i < tail->replica_count; i++)
         late_count += late >> i & 1;
     if (tail->replica_count - late_count >= tail->ack_quorum || BUG(shard->env, lost_quorum_kept))
         return false;
-    if (shard->next_count == 0) /* they went after it had begun */
+    if (shard->roll.next_count == 0) /* they went after it had begun */
         choose_set(shard);
-    return shard->next_count > 0;
+    return shard->roll.next_count > 0;
 }
 
 static void on_trouble_timer(struct env_timer *timer)
 {
-    struct shard *shard = CONTAINER_OF(timer, struct shard, trouble);
+    struct shard *shard = CONTAINER_OF(timer, struct shard, roll.trouble);
 
-    shard->is_troubled = false; /* armed again if it is so */
+    shard->roll.is_troubled = false; /* armed again if it is so */
     look_for_nodes(shard);
     shard_turn_later(shard);
 }
@@ -299,16 +300,16 @@ static void on_trouble_timer(struct env_timer *timer)
 /* As long as a replica does not follow or has to be left, or there is no space. */
 static void look_again(struct shard *shard)
 {
-    bool is_troubled = shard->log.is_full || late_replicas(shard, 0) != 0 || shard->is_evicted ||
-                       shard->misplaced != 0;
+    bool is_troubled = shard->log.is_full || late_replicas(shard, 0) != 0 ||
+                       shard->roll.is_evicted || shard->roll.misplaced != 0;
     bool is_urgent = is_troubled && needs_renewal(shard);
 
-    if (is_troubled && (!shard->is_troubled || is_urgent != shard->is_urgent))
-        env_timer_after_ms(shard->env, &shard->trouble,
+    if (is_troubled && (!shard->roll.is_troubled || is_urgent != shard->roll.is_urgent))
+        env_timer_after_ms(shard->env, &shard->roll.trouble,
             is_urgent ? SETTLE_MS / 4 : shard->core.limits.trouble_ms_max / 8 + 1,
             on_trouble_timer);
-    shard->is_troubled = is_troubled;
-    shard->is_urgent = is_urgent;
+    shard->roll.is_troubled = is_troubled;
+    shard->roll.is_urgent = is_urgent;
 }
 
 void shard_roll_submit(struct shard *shard, bool open_next, log_command_cb done)
@@ -320,8 +321,8 @@ void shard_roll_submit(struct shard *shard, bool open_next, log_command_cb done)
             .open_next = open_next } };
 
     if (open_next) {
-        command.roll.replica_count = shard->next_count;
-        memcpy(command.roll.replicas, shard->next_set, sizeof(shard->next_set));
+        command.roll.replica_count = shard->roll.next_count;
+        memcpy(command.roll.replicas, shard->roll.next_set, sizeof(shard->roll.next_set));
     }
     shard_command(shard, &shard->command, &command, done);
 }
@@ -329,6 +330,7 @@ void shard_roll_submit(struct shard *shard, bool open_next, log_command_cb done)
 /* Nothing new is sent; when all that was sent is durable, L is that, for every repetition. */
 static void roll_step(struct shard *shard)
 {
+    ASSERT(shard->sm.now == SHARD_ROLLING);
     if (!log_command_is_idle(&shard->command))
         return;
     if (!shard_log_is_settled(&shard->log)) {
@@ -348,8 +350,10 @@ static void roll_step(struct shard *shard)
 static void roll_begin(struct shard *shard)
 {
     choose_set(shard);
+    ASSERT(
+        shard->roll.next_count == 0 || shard->roll.next_count == shard->log.segment.replica_count);
     sm_move(&shard->sm, SHARD_ROLLING);
-    shard->rolling_ns = env_now_ns(shard->env);
+    shard->roll.rolling_ns = env_now_ns(shard->env);
     shard_log_hold(&shard->log, true);
     roll_step(shard);
 }
@@ -358,8 +362,9 @@ static void on_probed(struct meta_client_call *call)
 {
     struct shard *shard = (struct shard *)call->context;
 
-    shard->is_probing = false;
-    shard->probe_at_ns = env_now_ns(shard->env) + PROBE_AGAIN_MS * 1000000ull;
+    ASSERT(shard->roll.is_probing);
+    shard->roll.is_probing = false;
+    shard->roll.probe_at_ns = env_now_ns(shard->env) + PROBE_AGAIN_MS * 1000000ull;
     shard_turn_later(shard);
     if (call->status == STATUS_OK && shard->sm.now == SHARD_SERVING && !shard->is_closing)
         roll_begin(shard);
@@ -370,15 +375,15 @@ static void roll_probe(struct shard *shard, uint32_t wait_ms)
 {
     uint64_t now_ns = env_now_ns(shard->env);
 
-    if (shard->is_probing)
+    if (shard->roll.is_probing)
         return;
-    shard->is_probing = true;
-    memset(&shard->probe, 0, sizeof(shard->probe));
-    shard->probe.method = META_BARRIER;
-    shard->probe.deadline_ns = now_ns + wait_ms * 1000000ull;
-    shard->probe.done = on_probed;
-    shard->probe.context = shard;
-    meta_client_call(shard->options.meta, &shard->probe);
+    shard->roll.is_probing = true;
+    memset(&shard->roll.probe, 0, sizeof(shard->roll.probe));
+    shard->roll.probe.method = META_BARRIER;
+    shard->roll.probe.deadline_ns = now_ns + wait_ms * 1000000ull;
+    shard->roll.probe.done = on_probed;
+    shard->roll.probe.context = shard;
+    meta_client_call(shard->options.meta, &shard->roll.probe);
 }
 
 /* A replica has not followed for a while, or had no space, and the next segment would have one that
@@ -391,14 +396,14 @@ static bool wants_another_set(struct shard *shard)
     const struct shard_log *log = &shard->log;
     uint32_t unwanted = unwanted_replicas(shard);
     uint32_t very_late =
-        late_replicas(shard, trouble_ns(shard) << u64_min(shard->vain_count, VAIN_DOUBLINGS));
+        late_replicas(shard, trouble_ns(shard) << u64_min(shard->roll.vain_count, VAIN_DOUBLINGS));
     struct uuid set[REPLICAS_MAX];
     bool can_itself = false;
 
     for (uint8_t i = 0; i < log->tail.replica_count; i++)
         can_itself |= (very_late >> i & 1) != 0 && is_renewable(shard, i);
     look_again(shard);
-    return can_itself || (shard->is_urgent && may_renew(shard)) ||
+    return can_itself || (shard->roll.is_urgent && may_renew(shard)) ||
            (unwanted != 0 && shard->options.replace != NULL &&
                shard->options.replace(&log->segment, unwanted, set, shard->options.context));
 }
@@ -407,17 +412,17 @@ static bool wants_another_set(struct shard *shard)
  * wait doubles with each such roll, until a day has had none. */
 static bool wants_more_zones(struct shard *shard)
 {
-    if (shard->misplaced == 0 || spread_replicas(shard) == 0)
+    if (shard->roll.misplaced == 0 || spread_replicas(shard) == 0)
         return false;
-    if (shard->is_spreading)
+    if (shard->roll.is_spreading)
         return true;
     uint64_t now_ns = env_now_ns(shard->env);
-    if (now_ns - shard->spread_ns >= DAY_MS * UINT64_C(1000000))
-        shard->spread_count = 0;
-    uint64_t wait_ns = trouble_ns(shard) << u64_min(shard->spread_count, VAIN_DOUBLINGS);
-    shard->is_spreading =
-        now_ns - shard->misplaced_ns >= wait_ns && storage_link_may_tidy(shard->options.link);
-    return shard->is_spreading;
+    if (now_ns - shard->roll.spread_ns >= DAY_MS * UINT64_C(1000000))
+        shard->roll.spread_count = 0;
+    uint64_t wait_ns = trouble_ns(shard) << u64_min(shard->roll.spread_count, VAIN_DOUBLINGS);
+    shard->roll.is_spreading =
+        now_ns - shard->roll.misplaced_ns >= wait_ns && storage_link_may_tidy(shard->options.link);
+    return shard->roll.is_spreading;
 }
 
 /* The number of segments is limited, in a shard and on a storage node, so they grow with their
@@ -430,20 +435,16 @@ static uint64_t segment_bytes_max(const struct shard *shard)
 
 void shard_roll_turn(struct shard *shard)
 {
+    ASSERT_IF(shard->roll.misplaced == 0, shard->roll.misplaced_ns == 0);
     if (shard->sm.now == SHARD_ROLLING)
         roll_step(shard);
-    if (shard->sm.now == SHARD_SERVING && shard->core.checkpoint.is_open &&
-        shard->core.open == NULL && !shard->log.is_over &&
-        append_rounds_has_place(&shard->log.member) && !shard->has_checkpoint_end &&
-        !shard->is_closing)
-        shard_turn_later(shard); /* the next part, although nobody sends */
     if (shard->sm.now != SHARD_SERVING || shard->is_closing)
         return;
-    bool is_away = wants_another_set(shard) || shard->is_evicted || wants_more_zones(shard);
+    bool is_away = wants_another_set(shard) || shard->roll.is_evicted || wants_more_zones(shard);
     uint64_t limit = segment_bytes_max(shard), block_count = shard->log.tail.sent_count;
     if ((shard->log.segment_bytes < limit && block_count < BLOCKS_MAX && !is_away &&
-            !shard->is_aged) ||
-        shard->is_crowded || env_now_ns(shard->env) < shard->probe_at_ns)
+            !shard->roll.is_aged) ||
+        shard->retention.is_crowded || env_now_ns(shard->env) < shard->roll.probe_at_ns)
         return;
     bool is_oversized =
         shard->log.segment_bytes >= SEGMENT_FACTOR_MAX * limit || block_count >= 2 * BLOCKS_MAX;
@@ -456,12 +457,12 @@ void shard_roll_turn(struct shard *shard)
  * owner gets past it without all the others. Before format 6 an empty one would stay for ever. */
 static bool is_marked(struct shard *shard)
 {
-    if (shard->segment_lives == lives(shard) ||
+    if (shard->roll.segment_lives == lives(shard) ||
         (shard->log.tail.sent_count == 0 && shard_core_format(&shard->core) < 6) ||
         !may_tidy(shard))
         return false;
-    shard->tidied_ns = env_now_ns(shard->env);
-    shard->tidied_count++;
+    shard->roll.tidied_ns = env_now_ns(shard->env);
+    shard->roll.tidied_count++;
     return true;
 }
 
@@ -470,16 +471,20 @@ static bool is_marked(struct shard *shard)
 static void look_at_age(struct shard *shard)
 {
     uint64_t age_ms = DAY_MS;
-    uint64_t open_ms = (env_now_ns(shard->env) - shard->segment_ns) / 1000000u;
+    uint64_t open_ms = (env_now_ns(shard->env) - shard->roll.segment_ns) / 1000000u;
 
     if (shard->options.retention_ms > 0)
         age_ms = u64_max(u64_min(age_ms, shard->options.retention_ms / RETENTION_PARTS),
             shard->options.retention_ms / RETENTION_PARTS_MAX);
     bool is_old = shard->log.tail.sent_count > 0 && !BUG(shard->env, age_forgotten) &&
                   open_ms + shard_retention_period_ms(shard) / 2 >= age_ms;
-    if (shard->sm.now != SHARD_SERVING || (!shard->is_aged && !is_old && !is_marked(shard)))
-        return;
-    shard->is_aged = true;
+    if (shard->sm.now == SHARD_SERVING && (shard->roll.is_aged || is_old || is_marked(shard)))
+        shard_roll_soon(shard);
+}
+
+void shard_roll_soon(struct shard *shard)
+{
+    shard->roll.is_aged = true;
     shard_turn_later(shard);
 }
 
@@ -487,13 +492,13 @@ static void look_at_zones(struct shard *shard)
 {
     const struct shard_options *options = &shard->options;
 
-    shard->misplaced =
+    shard->roll.misplaced =
         options->misplaced == NULL ? 0 : options->misplaced(&shard->log.segment, options->context);
-    if (shard->misplaced == 0) {
-        shard->misplaced_ns = 0;
-        shard->is_spreading &= shard->sm.now == SHARD_ROLLING; /* one on its way counts */
-    } else if (shard->misplaced_ns == 0) {
-        shard->misplaced_ns = env_now_ns(shard->env);
+    if (shard->roll.misplaced == 0) {
+        shard->roll.misplaced_ns = 0;
+        shard->roll.is_spreading &= shard->sm.now == SHARD_ROLLING; /* one on its way counts */
+    } else if (shard->roll.misplaced_ns == 0) {
+        shard->roll.misplaced_ns = env_now_ns(shard->env);
         shard_turn_later(shard);
     }
 }
@@ -506,8 +511,9 @@ void shard_storage_changed(struct shard *shard)
 
     if (!shard_is_serving(shard))
         return;
-    if (shard->asked_lives != lives(shard)) { /* an idle shard would not notice a restored node */
-        shard->asked_lives = lives(shard);
+    if (shard->roll.asked_lives !=
+        lives(shard)) { /* an idle shard would not notice a restored node */
+        shard->roll.asked_lives = lives(shard);
         shard_log_verify(&shard->log);
         shard_turn_later(shard);
     }
@@ -517,9 +523,9 @@ void shard_storage_changed(struct shard *shard)
     if (options->leaving == NULL || BUG(shard->env, drained_node_kept))
         return;
     uint32_t leaving = options->leaving(&shard->log.segment, options->context);
-    shard->is_evicted =
+    shard->roll.is_evicted =
         leaving != 0 && options->replace(&shard->log.segment, leaving, set, options->context);
-    if (shard->is_evicted)
+    if (shard->roll.is_evicted)
         shard_turn_later(shard);
 }
 
@@ -532,11 +538,17 @@ void shard_roll_look(struct shard *shard)
 
 void shard_roll_opened(struct shard *shard)
 {
-    shard->segment_ns = env_now_ns(shard->env);
-    shard->segment_lives = shard->asked_lives = lives(shard);
-    shard->segment_ms = shard->core.now_ms;
-    shard->is_aged = false;
+    shard->roll.segment_ns = env_now_ns(shard->env);
+    shard->roll.segment_lives = shard->roll.asked_lives = lives(shard);
+    shard->roll.segment_ms = shard->core.now_ms;
+    shard->roll.is_aged = false;
     shard->cold.is_due = true;
     shard_storage_changed(shard);
     shard_retention_count(shard);
+}
+
+bool shard_roll_stop(struct shard *shard)
+{
+    env_timer_stop(shard->env, &shard->roll.trouble);
+    return !shard->roll.is_probing;
 }

@@ -29,7 +29,7 @@ static bool has_waiters(const struct shard *shard)
             return true;
     }
     /* A use that has not ended would hold up receives after the shard wakes. */
-    return shard->pull_count > 0 || shard->core.uses != NULL;
+    return shard->ops.pull_count > 0 || shard->core.uses != NULL;
 }
 
 static bool is_renewable(const struct unacked *entry, uint64_t now_ms)
@@ -76,15 +76,15 @@ static bool keep_gauges(struct shard *shard)
 
     if (shard_core_format(core) < FORMAT_MESSAGING)
         return true;
-    if (shard->gauges_at != 1 + core->state.raw_bytes) {
+    if (shard->sleep.gauges_at != 1 + core->state.raw_bytes) {
         uint64_t time_ms = shard_time_ms(shard);
 
-        shard->gauges_at = 1 + core->state.raw_bytes;
-        bill_buffer_free(&shard->gauges);
+        shard->sleep.gauges_at = 1 + core->state.raw_bytes;
+        bill_buffer_free(&shard->sleep.gauges);
         shard_core_time(core, time_ms);
-        (void)core_gauges_snapshot(core, time_ms, &shard->gauges);
+        (void)core_gauges_snapshot(core, time_ms, &shard->sleep.gauges);
     }
-    return shard->gauges.used_bytes > 0;
+    return shard->sleep.gauges.used_bytes > 0;
 }
 
 /* Only an owner can release segments for the bucket, so it finishes that before it sleeps. */
@@ -93,8 +93,8 @@ static bool is_releasing(struct shard *shard)
     if (!shard->cold.has_bucket)
         return false;
     shard_cold_turn(shard);
-    return shard->cold.carry_below != 0 || shard->is_aged || shard->wants_checkpoint ||
-           shard->has_checkpoint_end || shard->core.open != NULL ||
+    return shard->cold.carry_below != 0 || shard->roll.is_aged || shard->checkpoint.is_wanted ||
+           shard->checkpoint.is_pending || shard->core.open != NULL ||
            shard->log.durable < shard->core.next_position ||
            !log_command_is_idle(&shard->cold.command);
 }
@@ -104,13 +104,13 @@ bool shard_sleep_is_idle(
 {
     uint64_t now_ns = env_now_ns(shard->env), oldest_ms;
 
-    if (shard->is_used || has_waiters(shard))
-        shard->used_ns = now_ns;
-    shard->is_used = shard->is_idle = false;
+    if (shard->sleep.is_used || has_waiters(shard))
+        shard->sleep.used_ns = now_ns;
+    shard->sleep.is_used = shard->sleep.is_idle = false;
     if (core_transaction_lowest(&shard->core.state) != UINT64_MAX)
         after_ms = u64_max(after_ms, TRANSACTION_AWAKE_MS);
-    if ((shard->used_ns != 0 || shard->epoch != brief_epoch) &&
-        (now_ns - u64_max(shard->used_ns, shard->opened_ns)) / 1000000u < after_ms)
+    if ((shard->sleep.used_ns != 0 || shard->epoch != brief_epoch) &&
+        (now_ns - u64_max(shard->sleep.used_ns, shard->life.opened_ns)) / 1000000u < after_ms)
         return false;
     if (shard->sm.now != SHARD_SERVING || shard->core.pending_bytes > 0 ||
         shard->segments.count >= u64_min(SEGMENTS_MAX, shard->core.limits.age_segments_max) ||
@@ -122,29 +122,29 @@ bool shard_sleep_is_idle(
         return false;
     }
     if (is_releasing(shard) || !shard_expiry_is_done(shard) || !shard_unread_is_done(shard) ||
-        !shard_meter_is_told(shard) || !keep_gauges(shard))
+        !shard_retention_is_told(shard) || !keep_gauges(shard))
         return false;
     *out = (struct sleep_idle){ shard->options.id, shard->epoch, shard->core.state.meter.block };
-    return shard->is_idle = true;
+    return shard->sleep.is_idle = true;
 }
 
 void shard_sleep_begin(struct shard *shard)
 {
-    shard->is_asleep = true;
+    shard->sleep.is_asleep = true;
 }
 
 bool shard_sleep_tell(struct shard *shard, struct meta_shard *out)
 {
     struct meta_shard_sleep *sleep = &out->sleep;
 
-    if (!shard->is_asleep || !shard->is_idle || shard->is_used || shard->sm.now != SHARD_SEALING ||
-        !shard_meter_is_told(shard) || !keep_gauges(shard))
+    if (!shard->sleep.is_asleep || !shard->sleep.is_idle || shard->sleep.is_used ||
+        shard->sm.now != SHARD_SEALING || !shard_retention_is_told(shard) || !keep_gauges(shard))
         return false;
     (void)shard_retention_is_done(shard, &sleep->oldest_ms); /* else it is woken for it */
     sleep->kept_ms = shard->core.kept_ms;
     uint64_t due_ms = u64_min(next_due_ms(shard), shard_expiry_wake_ms(shard));
     sleep->due_ms = due_ms == UINT64_MAX ? 0 : u64_max(due_ms, 1);
     sleep->metered = shard->core.state.meter.block;
-    out->gauges = bill_buffer_bytes(&shard->gauges);
+    out->gauges = bill_buffer_bytes(&shard->sleep.gauges);
     return true;
 }

@@ -1,7 +1,7 @@
 /* See shard_summary.h. */
 #include "compute/shard/shard_summary.h"
 
-#include "compute/shard/core/runs/core_summary.h"
+#include "compute/shard/core/admin/core_summary.h"
 #include "compute/shard/shard_pace.h"
 #include "compute/shard/shard_private.h"
 
@@ -59,7 +59,7 @@ static void work_end(struct shard *shard)
 
 static void on_read(struct log_reader *reader)
 {
-    struct shard *shard = CONTAINER_OF(reader, struct shard, summary.reader);
+    struct shard *shard = CONTAINER_OF(reader, struct shard, summary.reader.log);
     struct core_summary *work = shard->summary.work;
 
     shard_turn_later(shard);
@@ -80,29 +80,12 @@ static void on_read(struct log_reader *reader)
 
 static void read_begin(struct shard *shard, uint64_t position)
 {
-    struct log_reader *reader = &shard->summary.reader;
+    struct log_reader *reader = shard_load_use(shard, &shard->summary.reader, on_read);
 
-    if (!shard->summary.has_reader) {
-        shard->summary.has_reader = true;
-        *reader = (struct log_reader){ .env = shard->env,
-            .link = shard->options.link,
-            .segments = &shard->segments,
-            .inline_bytes = shard->core.limits.compress_inline_bytes,
-            .is_indexed = true,
-            .bytes_max = 1,
-            .is_one_block = true,
-            .is_quiet = true,
-            .attempt_max = 20u * shard->options.replica_count,
-            .done = on_read };
-        log_reader_init(reader);
-    }
+    reader->bytes_max = 1;
+    reader->is_one_block = reader->is_quiet = true;
     reader->position = position;
     log_reader_read(reader);
-}
-
-static bool is_reading(const struct shard_summary *summary)
-{
-    return summary->has_reader && !log_reader_is_idle(&summary->reader);
 }
 
 /* Collects the next filters. Returns true if the summary needs no further filter. */
@@ -135,7 +118,7 @@ void shard_summary_turn(struct shard *shard)
         work_end(shard);
         return;
     }
-    if (is_reading(summary))
+    if (!shard_load_is_idle(&summary->reader))
         return;
     if (summary->work == NULL)
         work_begin(shard);
@@ -155,17 +138,8 @@ void shard_summary_turn(struct shard *shard)
             (unsigned long long)(summary->written_end - 1), shard->core.state.runs.count);
 }
 
-bool shard_summary_stop(struct shard *shard)
+void shard_summary_stop(struct shard *shard)
 {
     work_end(shard);
     env_timer_stop(shard->env, &shard->summary.rest);
-    if (shard->summary.has_reader)
-        log_reader_cancel(&shard->summary.reader);
-    return !is_reading(&shard->summary);
-}
-
-void shard_summary_deinit(struct shard *shard)
-{
-    if (shard->summary.has_reader)
-        log_reader_deinit(&shard->summary.reader);
 }

@@ -4,10 +4,9 @@
  * neither a load nor a cached block to it. It writes a page when the previous one is durable. */
 #pragma once
 
-#include "compute/shard/log/log_reader.h"
+#include "compute/shard/shard_load.h"
 
 struct core_summary;
-struct shard;
 
 /* Zeroed. */
 struct shard_summary {
@@ -18,12 +17,10 @@ struct shard_summary {
     struct env_timer rest;
     uint32_t cold_failure_count; /* since the last summary */
     uint64_t written_end;        /* the next page waits until the blocks below it are durable */
-    bool has_reader;
-    struct log_reader reader;
+    struct shard_load reader;
 };
 
 /* Takes the next step. Called in a turn of a serving shard, while no block is open. */
 void shard_summary_turn(struct shard *shard);
-/* Drops the work. Returns false if a read is still in flight; a turn follows that read. */
-bool shard_summary_stop(struct shard *shard);
-void shard_summary_deinit(struct shard *shard); /* stopped */
+/* Drops the work. */
+void shard_summary_stop(struct shard *shard);

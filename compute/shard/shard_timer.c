@@ -2,8 +2,9 @@
 #include "compute/shard/shard_timer.h"
 
 #include "compute/shard/core/mirror/core_dormant.h"
-#include "compute/shard/core/ops/core_due.h"
-#include "compute/shard/core/state/hold.h"
+#include "compute/shard/core/retention/hold.h"
+#include "compute/shard/core/timers/core_due.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/shard_private.h"
 
 #define WINDOW_BYTES KIB(512)
@@ -13,6 +14,8 @@
 #define GENTLE_PARTS 16u    /* of those amounts, while another instance sends at this node */
 #define LOOK_MS      1000u  /* cluster time may leap */
 #define WAKE_MS      500u   /* between two looks at dormant timers */
+
+#define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
 
 struct lane_work {
     enum status (*step)(struct shard_core *core, struct timer_want *want);
@@ -120,26 +123,29 @@ void shard_timer_turn(struct shard *shard)
         shard->env, &timers->timer, at_ms - u64_min(at_ms, core->cluster_ms), on_timer);
 }
 
+/* A turn follows each step: when its block is loaded, or its records are durable. After a failure,
+ * retention's next look brings one. */
+void shard_timer_carry_halves(struct shard *shard)
+{
+    struct shard_core *core = &shard->core;
+    uint64_t position;
+
+    if (core->pending_bytes > CARRY_PENDING_BYTES_MAX)
+        return;
+    enum status status = core_transaction_carry(core, core->carry_below, &position);
+    if (status != STATUS_AGAIN) {
+        shard_load_release(&shard->timers.halves);
+    } else if (position != SHARD_NO_POSITION) {
+        status = shard_load_want(shard, &shard->timers.halves, position, false);
+        if (status != STATUS_AGAIN)
+            shard_core_mark_unreadable(core, position, status);
+    }
+}
+
 uint64_t shard_timer_next_ms(struct shard *shard)
 {
     if (core_dormant_has_any(&shard->core))
         return 0;                         /* only an owner notices that their topic is switched */
     shard->core.state.timers.look_ms = 0; /* pages may have gone since */
     return u64_min(core_due_at_ms(&shard->core), core_timer_carry_at_ms(&shard->core));
-}
-
-bool shard_timer_stop(struct shard *shard)
-{
-    bool is_idle = shard_load_stop(&shard->timers.fire.load);
-
-    is_idle &= shard_load_stop(&shard->timers.scan.load);
-    env_timer_stop(shard->env, &shard->timers.timer);
-    return shard_load_stop(&shard->timers.carry.load) && is_idle;
-}
-
-void shard_timer_deinit(struct shard *shard)
-{
-    shard_load_deinit(&shard->timers.fire.load);
-    shard_load_deinit(&shard->timers.carry.load);
-    shard_load_deinit(&shard->timers.scan.load);
 }

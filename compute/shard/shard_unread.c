@@ -38,7 +38,7 @@ static void pass_end(struct shard *shard)
     unread->pass.rows = (struct loss_table){ 0 };
     unread->freed_position = u64_max(unread->freed_position, unread->pass.trim_position);
     unread->is_running = false;
-    shard->is_retention_due |= unread->pass.trim_position != 0;
+    shard->retention.is_due |= unread->pass.trim_position != 0;
     shard_load_release(&unread->load);
 }
 
@@ -78,7 +78,7 @@ void shard_unread_turn(struct shard *shard)
     uint64_t position = core_find_next_load(core, &unread->wait);
     status = shard_load_want(shard, &unread->load, position, false);
     if (status != STATUS_AGAIN)
-        core_receive_unreadable(core, position, status);
+        shard_core_mark_unreadable(core, position, status);
 }
 
 bool shard_unread_allows_trim(struct shard *shard, uint64_t position)
@@ -102,7 +102,7 @@ bool shard_unread_is_done(struct shard *shard)
 
 void shard_unread_deinit(struct shard *shard)
 {
-    shard_load_deinit(&shard->unread.load);
+    env_timer_stop(shard->env, &shard->unread.yield);
     loss_table_free(&shard->unread.rows, shard->core.mem);
     loss_table_free(&shard->unread.pass.rows, shard->core.mem);
 }

@@ -2,7 +2,7 @@
  * it, and one before a trim that would take deliveries. */
 #pragma once
 
-#include "compute/shard/core/loss/core_unread.h"
+#include "compute/shard/core/retention/core_unread.h"
 #include "compute/shard/shard_load.h"
 
 /* Zeroed. */
@@ -30,7 +30,6 @@ void shard_unread_turn(struct shard *shard);
 bool shard_unread_allows_trim(struct shard *shard, uint64_t position);
 /* Returns true if no pass goes on, and all losses are in the cluster's events. */
 bool shard_unread_is_done(struct shard *shard);
-/* Precondition: its load is stopped. */
 void shard_unread_deinit(struct shard *shard);
 
 /* ---- for the node ---------------------------------------------------------------------------- */

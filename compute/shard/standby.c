@@ -1,9 +1,9 @@
 /* States: standby.h. A round finds the commit position and replays up to it. The segments are asked
  * for once: if the owner rolls meanwhile, the log seems to end, and the shard reads the rest. */
-#include "compute/shard/standby_private.h"
-
 #include "base/assert.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/log/log_command.h"
+#include "compute/shard/standby_private.h"
 
 #define ROUNDS_MAX      8u         /* an owner may write faster than this one reads */
 #define CAUGHT_UP_BYTES (1u << 20) /* of log in a round: a part of that was written meanwhile */
@@ -44,7 +44,7 @@ static void standby_on_closed(struct env_req *req)
     void *context = standby->closed_context;
 
     log_reader_deinit(&standby->probe);
-    shard_core_deinit(&standby->core);
+    core_dispatch_deinit(&standby->core);
     segment_map_deinit(&standby->segments);
     mem_free(standby->env->mem, standby);
     closed(context);

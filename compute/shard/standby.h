@@ -10,7 +10,7 @@
  * log_replay.h decides whether what it has read is used. */
 #pragma once
 
-#include "compute/shard/shard.h"
+#include "compute/shard/shard_options.h"
 
 struct standby_options {
     struct env *env;

@@ -4,7 +4,8 @@
 
 #include "base/text.h"
 #include "compute/shard/shard_unread.h"
-#include "compute/shard/shard_filter.h"
+#include "compute/shard/core/ops/core_filter.h"
+#include "compute/shard/shard.h"
 #include "compute/tests/fake_shard_private.h"
 
 struct fake_reads_script fake_reads;

@@ -3,7 +3,7 @@
  * owner: the shard of the same id on another node has it. */
 #pragma once
 
-#include "compute/shard/core/admin/core_tally.h"
+#include "compute/shard/core/ops/core_tally.h"
 #include "compute/shard/shard_group.h"
 
 #define FAKE_EPOCH 77u /* of every owner, whatever meta's rows say */

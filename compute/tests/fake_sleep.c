@@ -1,8 +1,9 @@
 /* The shards of these tests are never idle, and have no deleted bytes: both are tested in whole
  * clusters. */
+#include "compute/shard/shard_private.h"
 #include "compute/shard/shard_sleep.h"
 
-#include "compute/shard/shard_gauges.h"
+#include "compute/shard/shard_group.h"
 #include "compute/shard/shard_meter.h"
 #include "compute/tests/fake_shard.h"
 
@@ -21,7 +22,7 @@ void shard_sleep_begin(struct shard *shard)
     (void)shard;
 }
 
-bool shard_meter_deleted(UNUSED struct shard *shard, UNUSED const struct meta_shard *row,
+bool shard_retention_deleted(UNUSED struct shard *shard, UNUSED const struct meta_shard *row,
     UNUSED struct space_deleted *out)
 {
     return false;

@@ -7,8 +7,8 @@
 #include "base/checksum.h"
 #include "base/compress.h"
 #include "base/text.h"
-#include "compute/shard/core/state/hold.h"
-#include "compute/shard/core/state/timer_fold.h"
+#include "compute/shard/core/retention/hold.h"
+#include "compute/shard/core/state/timers/timer_fold.h"
 #include "tools/admin/admin_progress.h"
 #include "tools/backup/backup_manifest.h"
 

@@ -42,5 +42,5 @@ tide_precompile(tide_admin tools/admin/admin_kind.h)
 tide_precompile(tide_mirror tools/mirror/mirror_picture.h)
 tide_precompile(tide_ctl tools/tidectl/tool.h)
 # These files define names that the precompiled headers use for something else.
-set_property(SOURCE compute/router/forward_codec.c compute/shard/core/state/footprint.c
+set_property(SOURCE compute/router/forward_codec.c compute/shard/core/state/usage/footprint.c
     TARGET_DIRECTORY tide_compute tide_shard PROPERTY SKIP_PRECOMPILE_HEADERS ON)

@@ -44,7 +44,7 @@ static const struct meta_segment *segment_of(
                                         : NULL;
 
         if (shard != NULL)
-            return says(line, " log_replica.") ? &shard->log.segment : &shard->fence.segment;
+            return says(line, " log_replica.") ? &shard->log.segment : &shard->life.fence.segment;
     }
     return NULL;
 }

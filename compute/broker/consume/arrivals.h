@@ -1,7 +1,7 @@
 /* Which answers to push consumers reached their client. Each receive that may take messages has a
  * number of this life of the node; the owner of the shard keeps it with the deliveries. Every ten
  * seconds all owners hear up to which number everything has arrived, and which below it did not:
- * they renew what arrived, and nothing else (compute/shard/core/ops/core_renew.h). */
+ * they renew what arrived, and nothing else (compute/shard/core/custody/core_renew.h). */
 #pragma once
 
 #include "base/env.h"

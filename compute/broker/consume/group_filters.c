@@ -4,7 +4,8 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "compute/quota/sharing.h"
-#include "compute/shard/shard_filter.h"
+#include "compute/shard/core/ops/core_filter.h"
+#include "compute/shard/shard.h"
 #include "net/rpc/meta_client.h"
 #include "net/proto/events.h"
 

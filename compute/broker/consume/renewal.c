@@ -4,7 +4,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "compute/shard/core/ops/core_renew.h"
+#include "compute/shard/core/custody/core_renew.h"
+#include "compute/shard/shard_private.h"
 #include "net/rpc/rpc_server.h"
 
 #define ARENA_BYTES      (64u << 20)

@@ -1,5 +1,5 @@
 /* Changes a client's subscriptions to lite topics. The shards keep them
- * (compute/shard/core/ops/core_lite.h), so a client can subscribe at one node and receive at
+ * (compute/shard/core/lite/core_lite.h), so a client can subscribe at one node and receive at
  * another. Each shard gets the names that it stores. A COMPLETE action goes to all shards, because
  * it ends the subscriptions that it does not name. */
 #pragma once

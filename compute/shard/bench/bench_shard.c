@@ -9,9 +9,11 @@
 #include "base/env_uv/env_uv.h"
 #include "base/prng.h"
 #include "base/text.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/receive/core_ack.h"
+#include "compute/shard/core/receive/core_receive.h"
+#include "compute/shard/core/send/core_send.h"
 #include "compute/shard/log/block_pack.h"
-#include "compute/shard/core/ops/core_consume.h"
-#include "compute/shard/core/ops/core_send.h"
 
 #define BODY_BYTES 1024
 #define BODIES     256 /* no body is twice in a block, where it would compress to nothing */
@@ -53,7 +55,8 @@ static void send_batch(struct bench *bench, uint32_t batch)
     for (uint32_t i = 0; i < batch; i++) {
         char id[35];
 
-        (void)text_format(id, sizeof(id), "01A1B2C3D4E5F6%020llX", (unsigned long long)bench->ids++);
+        (void)text_format(
+            id, sizeof(id), "01A1B2C3D4E5F6%020llX", (unsigned long long)bench->ids++);
         struct record_message message = { .message_id = bytes_from_text(id),
             .has_tag = true,
             .tag = BYTES_LITERAL("tag"),
@@ -90,7 +93,7 @@ static void pack_all(struct bench *bench)
         bench->payload_bytes += pack.payload_bytes;
         bench->blocks++;
         mem_free(bench->env->mem, pack.frame);
-        shard_core_durable(&bench->core, block->raw_bytes);
+        core_dispatch_durable(&bench->core, block->raw_bytes);
         if (bench->kept_count < ARRAY_COUNT(bench->kept) && bench->raw_bytes < KEPT_BYTES)
             bench->kept[bench->kept_count++] = block;
         else
@@ -107,7 +110,7 @@ static uint32_t receive_batch(
         .bytes_max = BODY_BYTES_MAX,
         .invisible_ms = 60000};
     core_receive_init(work, op, bench->env->mem);
-    enum status status = core_receive(&bench->core, work);
+    enum status status = core_dispatch_receive(&bench->core, work);
     if (status == STATUS_NOT_FOUND)
         return 0;
     ASSERT(status == STATUS_OK);
@@ -185,7 +188,7 @@ static void measure(struct bench *bench, uint32_t batch, uint32_t messages)
     uint32_t done = 0;
 
     shard_core_init(&bench->core, bench->env->mem, &limits);
-    shard_core_start(&bench->core, 0);
+    core_dispatch_start(&bench->core, 0);
     bench->core.format = &format;
     shard_core_own(&bench->core, 1, "bench");
     shard_core_time(&bench->core, 1790000000000u);
@@ -202,7 +205,7 @@ static void measure(struct bench *bench, uint32_t batch, uint32_t messages)
     for (uint32_t i = 0; i < bench->kept_count; i++)
         raw_block_unref(bench->kept[i]);
     block_pack_pool_deinit(&bench->pool);
-    shard_core_deinit(&bench->core);
+    core_dispatch_deinit(&bench->core);
 }
 
 int main(int argc, char **argv)

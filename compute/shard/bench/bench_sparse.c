@@ -7,8 +7,11 @@
 
 #include "base/assert.h"
 #include "base/prng.h"
-#include "compute/shard/core/load_reads.h"
-#include "compute/shard/core/ops/core_send.h"
+#include "compute/shard/core/classic/core_read.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/ops/loads/load_reads.h"
+#include "compute/shard/core/receive/core_receive.h"
+#include "compute/shard/core/send/core_send.h"
 #include "compute/shard/log/block_pack.h"
 
 #define QUIET_TOPIC  7u
@@ -58,7 +61,7 @@ static void flush(struct bench *bench)
         bench->blocks[bench->block_count++] = (struct stored_block){
             .raw = raw, .raw_bytes = block->raw_bytes, .record_count = block->record_count
         };
-        shard_core_durable(&bench->core, block->raw_bytes);
+        core_dispatch_durable(&bench->core, block->raw_bytes);
         raw_block_unref(block);
     }
 }
@@ -84,7 +87,7 @@ static void fill(struct bench *bench, uint32_t count)
             bench->bodies[i][k] = (uint8_t)('a' + prng_below(&bench->prng, 8));
     }
     send_one(bench, QUIET_TOPIC);
-    while (!shard_core_checkpoint_step(&bench->core)) /* it makes the index fine */
+    while (!core_dispatch_checkpoint_step(&bench->core)) /* it makes the index fine */
         flush(bench);
     for (uint32_t sent = 1; sent < count;) {
         bool is_quiet = prng_below(&bench->prng, SHARE) == 0;
@@ -174,7 +177,7 @@ static uint32_t receive(struct bench *bench, UNUSED uint64_t offset)
     enum status status;
 
     core_receive_init(&work, &op, &bench->mem);
-    while ((status = core_receive(&bench->core, &work)) == STATUS_AGAIN)
+    while ((status = core_dispatch_receive(&bench->core, &work)) == STATUS_AGAIN)
         load(bench, &op.head.wait);
     flush(bench);
     if (status == STATUS_OK)
@@ -216,7 +219,7 @@ int main(int argc, char **argv)
     prng_init(&bench.prng, 1);
     bench.compress = compress_create(&bench.mem);
     shard_core_init(&bench.core, &bench.mem, &limits);
-    shard_core_start(&bench.core, 0);
+    core_dispatch_start(&bench.core, 0);
     bench.core.format = &format;
     shard_core_time(&bench.core, 1790000000000u);
     fill(&bench, count);
@@ -232,7 +235,7 @@ int main(int argc, char **argv)
         mem_free(&bench.mem, bench.blocks[i].pack.frame);
     }
     mem_free(&bench.mem, bench.blocks);
-    shard_core_deinit(&bench.core);
+    core_dispatch_deinit(&bench.core);
     compress_destroy(bench.compress);
     mem_deinit(&bench.mem);
     return 0;

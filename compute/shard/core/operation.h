@@ -2,8 +2,8 @@
  * shard.h submits them, the core decides them. Also the limits that it decides by. */
 #pragma once
 
-#include "net/proto/filter.h"
 #include "compute/shard/core/sent_ids.h"
+#include "net/proto/filter.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/quota.h"
 #include "net/proto/record.h"
@@ -425,3 +425,8 @@ struct shard_clients {
     uint64_t first, next;
     const uint64_t *lost;
 };
+
+static inline struct shard_op *shard_op_of(struct shard_waiter *waiter)
+{
+    return CONTAINER_OF(waiter, struct shard_op, wait);
+}

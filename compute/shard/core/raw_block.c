@@ -2,6 +2,7 @@
  * addressing; two lists, oldest first, decide who leaves. */
 #include "compute/shard/core/raw_block.h"
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/prefetch.h"
@@ -44,11 +45,8 @@ void raw_block_unref(struct raw_block *block)
 static void note_message(struct raw_block *block, const struct record_message *message, uint32_t at,
     uint32_t expected_count)
 {
-    if (block->message_count == block->message_capacity) {
-        block->message_capacity = u32_max(expected_count, 2 * block->message_capacity);
-        block->messages = (struct raw_message *)mem_realloc(
-            block->mem, block->messages, block->message_capacity * sizeof(block->messages[0]));
-    }
+    ARRAY_GROW(
+        block->mem, block->messages, block->message_count, block->message_capacity, expected_count);
     block->messages[block->message_count++] =
         (struct raw_message){ message->topic.value, message->offset, message->queue, at };
 }

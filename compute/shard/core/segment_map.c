@@ -1,7 +1,7 @@
 /* A sorted array: a shard has few segments. */
 #include "compute/shard/core/segment_map.h"
 
-#include "base/assert.h"
+#include "base/array.h"
 
 void segment_map_init(struct segment_map *map, struct mem *mem)
 {
@@ -16,9 +16,7 @@ void segment_map_deinit(struct segment_map *map)
 
 static void remove_at(struct segment_map *map, uint32_t i)
 {
-    memmove(
-        map->segments + i, map->segments + i + 1, (map->count - i - 1) * sizeof(map->segments[0]));
-    map->count--;
+    ARRAY_REMOVE(map->segments, map->count, i);
 }
 
 enum status segment_map_put(struct segment_map *map, const struct meta_segment *row)
@@ -41,27 +39,15 @@ enum status segment_map_put(struct segment_map *map, const struct meta_segment *
     if (last != NULL &&
         (last->row.state != META_SEGMENT_SEALED || last->row.base + last->row.length != row->base))
         return STATUS_CORRUPT;
-    if (map->count == map->capacity) {
-        map->capacity = map->capacity == 0 ? 8 : 2 * map->capacity;
-        map->segments = (struct log_segment *)mem_realloc(
-            map->mem, map->segments, map->capacity * sizeof(map->segments[0]));
-    }
+    ARRAY_GROW(map->mem, map->segments, map->count, map->capacity, 8);
     map->segments[map->count++] = (struct log_segment){ .row = *row };
     return STATUS_OK;
 }
 
 struct log_segment *segment_map_find(const struct segment_map *map, uint64_t position)
 {
-    uint32_t low = 0, high = map->count; /* those before `low` have base <= position */
+    uint32_t low = BISECT(i, 0, map->count, map->segments[i].row.base <= position);
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (map->segments[middle].row.base <= position)
-            low = middle + 1;
-        else
-            high = middle;
-    }
     if (low == 0)
         return NULL;
     struct log_segment *segment = &map->segments[low - 1];

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 
 #define CHUNK_SLOTS    SORTED_TABLE_CHUNK_SLOTS
@@ -22,17 +23,7 @@ void sorted_table_clear(struct sorted_table *table, struct mem *mem)
 /* Returns the first chunk that has a key at or above `key`. Precondition: there is one. */
 static inline uint32_t chunk_index(const struct sorted_table *table, uint64_t key)
 {
-    uint32_t low = 0, high = table->chunk_count - 1;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (table->chunks[middle].last_key < key)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, table->chunk_count - 1, table->chunks[i].last_key < key);
 }
 
 static inline uint32_t slot_index(const struct sorted_chunk *chunk, uint64_t key)
@@ -97,21 +88,15 @@ void *sorted_table_at(const struct sorted_table *table, uint32_t index)
 
 static void chunk_insert(struct sorted_table *table, struct mem *mem, uint32_t i)
 {
-    if (table->chunk_count == table->chunk_capacity) {
-        table->chunk_capacity = u32_max(1, 2 * table->chunk_capacity);
-        table->chunks = (struct sorted_chunk *)mem_realloc(
-            mem, table->chunks, table->chunk_capacity * sizeof(table->chunks[0]));
-    }
-    memmove(table->chunks + i + 1, table->chunks + i,
-        (table->chunk_count++ - i) * sizeof(table->chunks[0]));
+    ARRAY_GROW(mem, table->chunks, table->chunk_count, table->chunk_capacity, 1);
+    ARRAY_OPEN(table->chunks, table->chunk_count, i);
     table->chunks[i] = (struct sorted_chunk){ 0 };
 }
 
 static void chunk_drop(struct sorted_table *table, struct mem *mem, uint32_t i)
 {
     mem_free(mem, table->chunks[i].slots);
-    memmove(table->chunks + i, table->chunks + i + 1,
-        (--table->chunk_count - i) * sizeof(table->chunks[0]));
+    ARRAY_REMOVE(table->chunks, table->chunk_count, i);
 }
 
 /* Makes space for `more` slots at the chunk's end. */

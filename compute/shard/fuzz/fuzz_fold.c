@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/state/shard_state.h"
+#include "compute/shard/core/state/tests/state_hash.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

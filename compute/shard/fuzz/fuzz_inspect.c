@@ -3,7 +3,8 @@
  *
  *   input := (verb u8, request blob)* */
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/ops/core_ask.h"
 #include "net/proto/inspect.h"
 
 #define STEPS_MAX         64u
@@ -26,7 +27,7 @@ static void ask(struct shard_core *core, const struct verb *verb, struct bytes r
 
     core_ask_init(&work, &op, core->mem);
     do
-        status = core_ask(core, &work);
+        status = core_dispatch_ask(core, &work);
     while (status == STATUS_AGAIN);
     ASSERT(status != STATUS_OK || op.answer.size_bytes % verb->row_bytes == 0);
     core_ask_deinit(&work);
@@ -44,14 +45,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 
     mem_init(&mem, 0);
     shard_core_init(&core, &mem, &limits);
-    shard_core_start(&core, 0);
+    core_dispatch_start(&core, 0);
     core.format = &format;
     shard_core_time(&core, 1000000);
     for (uint32_t i = 0; i < STEPS_MAX && reader_u8(&in, &step) == STATUS_OK &&
                          reader_blob(&in, REQUEST_BYTES_MAX, &request) == STATUS_OK;
         i++)
         ask(&core, &verbs[step % ARRAY_COUNT(verbs)], request);
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
     mem_deinit(&mem);
     return 0;
 }

@@ -4,10 +4,11 @@
  * a state that its own hash and checkpoint can walk. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "compute/shard/log/block_pack.h"
+#include "compute/shard/core/raw_block.h"
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/state/shard_state.h"
-#include "compute/shard/core/raw_block.h"
+#include "compute/shard/core/state/tests/state_hash.h"
+#include "compute/shard/log/block_pack.h"
 
 #define INPUT_BYTES_MAX 65536
 #define RAW_BYTES_MAX   (1u << 20)

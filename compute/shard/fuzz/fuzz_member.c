@@ -3,8 +3,9 @@
  *
  *   input := (step u8, request blob)*     step: a verb, or a number of seconds that pass */
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/classic/core_member.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/ops/core_ask.h"
 
 #define VERB_COUNT (ASK_CACHE_CHECK - ASK_MEMBER_JOIN + 1)
 #define STEPS_MAX  256u
@@ -37,7 +38,7 @@ static void ask(struct shard_core *core, uint16_t verb, struct bytes request)
     struct ask_work work;
 
     core_ask_init(&work, &op, core->mem);
-    if (core_ask(core, &work) == STATUS_OK)
+    if (core_dispatch_ask(core, &work) == STATUS_OK)
         ASSERT(read_answer(verb, op.answer, &work.arena) == STATUS_OK);
     (void)read_answer(verb, request, &work.arena);
     core_ask_deinit(&work);
@@ -56,7 +57,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 
     mem_init(&mem, 0);
     shard_core_init(&core, &mem, &limits);
-    shard_core_start(&core, 0);
+    core_dispatch_start(&core, 0);
     core.format = &format;
     shard_core_time(&core, now_ms);
     for (uint32_t i = 0; i < STEPS_MAX && reader_u8(&in, &step) == STATUS_OK &&
@@ -69,7 +70,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
             core_member_sweep(&core);
         }
     }
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
     mem_deinit(&mem);
     return 0;
 }

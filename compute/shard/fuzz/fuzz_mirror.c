@@ -4,8 +4,10 @@
  *   input := (step u8, request blob)*     step: a verb, a send, a checkpoint, a trim, or the
  *                                         upgrade to FORMAT_SETTINGS */
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/ops/core_send.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/send/core_send.h"
+#include "compute/shard/core/state/tests/state_hash.h"
 
 #define STEPS_MAX 64u
 
@@ -32,7 +34,7 @@ static void ask(struct shard_core *core, uint16_t verb, struct bytes request)
 
     core_ask_init(&work, &op, core->mem);
     while (status == STATUS_AGAIN)
-        status = core_ask(core, &work);
+        status = core_dispatch_ask(core, &work);
     ASSERT(status == STATUS_OK ||
            (core->state.message_count == message_count && core->state.queue_count == queue_count));
     core_ask_deinit(&work);
@@ -57,7 +59,7 @@ static void take_step(struct shard_core *core, uint8_t step, struct bytes reques
         ask(core, ASK_MIRROR_HANDLED, request);
     else if (step == STEP_TRIM)
         shard_core_trim(core, core->next_position);
-    while (step == STEP_CHECKPOINT && !shard_core_checkpoint_step(core))
+    while (step == STEP_CHECKPOINT && !core_dispatch_checkpoint_step(core))
         continue;
 }
 
@@ -74,7 +76,7 @@ static void replay(struct shard_core *core, struct shard_state readers[2])
 
             ASSERT(status == STATUS_OK);
         }
-        shard_core_durable(core, block->raw_bytes);
+        core_dispatch_durable(core, block->raw_bytes);
         raw_block_unref(block);
     }
 }
@@ -92,7 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 
     mem_init(&mem, 0);
     shard_core_init(&core, &mem, &limits);
-    shard_core_start(&core, 0);
+    core_dispatch_start(&core, 0);
     core.format = &format;
     shard_state_init(&readers[0], &mem, false);
     shard_state_init(&readers[1], &mem, true);
@@ -110,7 +112,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
                shard_state_hash(&readers[i]) == shard_state_hash(&core.state));
         shard_state_deinit(&readers[i]);
     }
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
     mem_deinit(&mem);
     return 0;
 }

@@ -4,9 +4,11 @@
  *
  *   input := (step u8, request blob)*     step: a verb, or one of enum step */
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/mirror/core_dormant.h"
-#include "compute/shard/core/ops/core_due.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/state/tests/state_hash.h"
+#include "compute/shard/core/timers/core_due.h"
 
 #define STEPS_MAX 64u
 #define START_MS  7200000u
@@ -27,7 +29,7 @@ static void ask(struct shard_core *core, uint16_t verb, struct bytes request)
     struct ask_work work;
 
     core_ask_init(&work, &op, core->mem);
-    while (core_ask(core, &work) == STATUS_AGAIN)
+    while (core_dispatch_ask(core, &work) == STATUS_AGAIN)
         ASSERT(op.head.wait.load_position == SHARD_NO_POSITION);
     core_ask_deinit(&work);
 }
@@ -49,7 +51,7 @@ static void take_step(struct shard_core *core, uint8_t step, struct bytes reques
     while (step == STEP_FIRE &&
            (core_timer_carry(core, &want) == STATUS_OK || core_due_step(core, &want) == STATUS_OK))
         continue;
-    while (step == STEP_CHECKPOINT && !shard_core_checkpoint_step(core))
+    while (step == STEP_CHECKPOINT && !core_dispatch_checkpoint_step(core))
         continue;
 }
 
@@ -65,7 +67,7 @@ static void replay(struct shard_core *core, struct shard_state readers[2])
 
             ASSERT(status == STATUS_OK);
         }
-        shard_core_durable(core, block->raw_bytes);
+        core_dispatch_durable(core, block->raw_bytes);
         raw_block_unref(block);
     }
 }
@@ -83,7 +85,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 
     mem_init(&mem, 0);
     shard_core_init(&core, &mem, &limits);
-    shard_core_start(&core, 0);
+    core_dispatch_start(&core, 0);
     core.format = &format;
     shard_state_init(&readers[0], &mem, false);
     shard_state_init(&readers[1], &mem, true);
@@ -99,7 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
                shard_state_hash(&readers[i]) == shard_state_hash(&core.state));
         shard_state_deinit(&readers[i]);
     }
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
     mem_deinit(&mem);
     return 0;
 }

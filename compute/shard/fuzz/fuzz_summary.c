@@ -2,8 +2,8 @@
  * checksum, so that the parsers run. The resulting run directory must be unchanged after a round
  * trip through its encoding. */
 #include "base/assert.h"
-#include "compute/shard/core/runs/hint.h"
-#include "compute/shard/core/runs/summary.h"
+#include "compute/shard/core/state/runs/hint.h"
+#include "compute/shard/core/state/runs/summary.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

@@ -1,7 +1,7 @@
 /* The payload of a tag list, whose checksum is right. A reader moves only forward in it, and stays
  * within the queue. */
 #include "base/assert.h"
-#include "compute/shard/core/runs/tag_list.h"
+#include "compute/shard/core/state/runs/tag_list.h"
 #include "compute/shard/core/state/shard_state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);

@@ -1,7 +1,6 @@
 /* The reader whose turn it is has the next blocks; the other one is on its way meanwhile. */
 #include "compute/shard/log/log_replay.h"
 
-#include "base/assert.h"
 #include "compute/shard/log/log_sets.h"
 
 #define READ_BYTES (1u << 20)

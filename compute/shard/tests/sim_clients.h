@@ -10,6 +10,7 @@
 #include "base/env_sim/env_sim.h"
 #include "base/prng.h"
 #include "compute/shard/shard.h"
+#include "compute/shard/shard_private.h"
 
 #define CLIENTS       8u
 #define CLIENT_QUEUES 3u

@@ -10,7 +10,7 @@ static void begin(void)
     start_node(&scene);
     until_serving(&scene);
     send_many(&scene, 40);
-    scene.shard->wants_checkpoint = true;
+    scene.shard->checkpoint.is_wanted = true;
     shard_turn_later(scene.shard);
     run_ms(&scene, 1000);
 }

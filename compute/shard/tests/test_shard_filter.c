@@ -1,6 +1,7 @@
 /* Goal: a filter does not expire while storage is away, because polls may not reach the shard's
  * core then. It expires afterwards, when its minute is over. */
-#include "compute/shard/shard_filter.h"
+#include "compute/shard/core/ops/core_filter.h"
+#include "compute/shard/shard.h"
 #include "compute/shard/tests/shard_scene.h"
 #include "net/proto/format.h"
 

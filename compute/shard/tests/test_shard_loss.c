@@ -306,7 +306,7 @@ static void lose_some(uint64_t seed, struct met *met)
         met->closed++;
     }
     until_serving(&scene);
-    met->whole += scene.shard->replay.is_whole;
+    met->whole += scene.shard->life.replay.is_whole;
     while (drain_all(&scene, &drain) == STATUS_CORRUPT) { /* messages are in it */
         shard_loss_report(scene.shard, &report);
         cr_assert_eq(report.state, SHARD_REPORT_LOST, "seed %lu", seed);
@@ -456,11 +456,11 @@ Test(shard_loss, what_retention_took_is_no_loss)
     for (uint32_t id = 1; id <= 5; id++)
         send_new(&scene, id);
     scene.shard->core.state.trim = 3;
-    shard_loss_unreadable(scene.shard, 2, STATUS_CORRUPT);
+    shard_load_fail(scene.shard, 2, STATUS_CORRUPT);
     shard_loss_report(scene.shard, &report);
     cr_expect_eq(report.state, SHARD_REPORT_SERVES);
     cr_expect_eq(env_sim_log_errors(scene.world), 0);
-    shard_loss_unreadable(scene.shard, 3, STATUS_CORRUPT);
+    shard_load_fail(scene.shard, 3, STATUS_CORRUPT);
     cr_expect_eq(env_sim_log_errors(scene.world), 1);
     scene_close(&scene);
 }

@@ -124,7 +124,7 @@ static void begin_paced(void)
     scene.pace.rate = 4000;
     poll_all(POLLS, RECEIVE_MESSAGES_MAX);
     send_until_paced(sends, ARRAY_COUNT(sends));
-    while (scene.shard->waiters[WAITER_APPENDED] != NULL)
+    while (scene.shard->ops.waiters[WAITER_APPENDED] != NULL)
         run_ms(&scene, 1);
     shard_pace_sent(scene.shard, 1); /* as to another shard, which refused it */
 }
@@ -153,7 +153,7 @@ Test(shard_pace, single_messages_outrun_the_sends_whatever_waits_before_them)
     struct shard_receive *first = &polls[poll_count];
     for (unsigned i = 0; i < COUNT; i++)
         (void)poll_more(99, 7, 1);
-    while (scene.shard->waiters[WAITER_APPENDED] != NULL) {
+    while (scene.shard->ops.waiters[WAITER_APPENDED] != NULL) {
         shard_pace_sent(scene.shard, 0);
         run_ms(&scene, 1);
     }
@@ -180,7 +180,7 @@ static bool leaves_alone(enum shard_op_kind kind, bool is_behind)
     send_body(&scene, 8, 0, BYTES_LITERAL("at the tail"));
     struct shard_op *op = &poll_more(99, is_behind ? 7 : 8, 1)->head;
     if (kind == SHARD_OP_ACK) {
-        while (scene.shard->waiters[WAITER_APPENDED] != NULL) {
+        while (scene.shard->ops.waiters[WAITER_APPENDED] != NULL) {
             shard_pace_sent(scene.shard, 0);
             run_ms(&scene, 1);
         }
@@ -292,9 +292,9 @@ Test(shard_pace, loads_grow_for_each_group_that_waits)
         (void)load_beside_sends(); /* growth counts from here */
         uint32_t small_bytes = load_beside_sends();
         grow_log();
-        uint64_t before_bytes = scene.shard->load_log_bytes;
+        uint64_t before_bytes = scene.shard->pacing.load_log_bytes;
         poll_groups(6, RECEIVE_MESSAGES_MAX, group_count);
-        scene.shard->load_log_bytes = before_bytes; /* the first poll has begun a load */
+        scene.shard->pacing.load_log_bytes = before_bytes; /* the first poll has begun a load */
         uint32_t more_bytes = load_beside_sends() - small_bytes;
         cr_expect_eq(more_bytes / (2 * GROWN_BYTES), group_count);
         all_are_told();

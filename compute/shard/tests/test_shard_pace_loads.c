@@ -81,7 +81,7 @@ Test(shard_pace_loads, answers_that_wait_push_no_new_load_out_of_the_cache)
     cr_assert_eq(ended_count, QUEUES);
     cr_assert_eq(received_count, BACKLOG);
     cr_expect_geq(scene.pace.paced_count, BACKLOG / RECEIVE_MESSAGES_MAX);
-    cr_expect_eq(scene.shard->paced_bytes, 0);
+    cr_expect_eq(scene.shard->pacing.paced_bytes, 0);
     uint64_t percent = 100 * scene.fake->read_bytes / log_bytes;
     cr_expect_lt(percent, 125, "%llu %% of the log in %u loads", (unsigned long long)percent,
         scene.fake->read_count);

@@ -415,7 +415,7 @@ static void report_deleted(struct scene *scene, bool is_heard)
     struct space_deleted told;
 
     for (unsigned i = 0; i < 5; i++) {
-        if (shard_meter_deleted(scene->shard, row, &told) && is_heard)
+        if (shard_retention_deleted(scene->shard, row, &told) && is_heard)
             row->deleted.raw_bytes = told.raw_bytes;
         run_ms(scene, 1000);
     }

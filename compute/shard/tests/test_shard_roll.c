@@ -241,7 +241,7 @@ Test(shard_roll, a_replica_that_dies_again_and_again)
     cr_expect_geq(scene.fake->segment_count, 10);
     cr_expect_leq(scene.fake->segment_count, 40, "%u", scene.fake->segment_count);
     run_ms(&scene, 3600000);
-    cr_expect_eq(scene.shard->segment_lives, scene.lives, "what it marked is sealed in the end");
+    cr_expect_eq(scene.shard->roll.segment_lives, scene.lives, "what it marked is sealed in the end");
     cr_expect_eq(env_sim_log_errors(scene.world), 0);
     scene_close(&scene);
 }
@@ -444,12 +444,12 @@ Test(shard_roll, a_refused_roll_is_tried_again_soon_and_then_rarely)
     until_serving(&scene);
     send_ok(&scene);
     scene.fake->crowded_until = UINT64_MAX;
-    for (unsigned ms = 0; ms < 20000 && scene.shard->refused_count == 0; ms++)
+    for (unsigned ms = 0; ms < 20000 && scene.shard->roll.refused_count == 0; ms++)
         run_ms(&scene, 1);
     run_ms(&scene, 3000);
-    cr_expect_geq(scene.shard->refused_count, 2);
+    cr_expect_geq(scene.shard->roll.refused_count, 2);
     run_ms(&scene, 100000);
-    cr_expect_leq(scene.shard->refused_count, 14);
+    cr_expect_leq(scene.shard->roll.refused_count, 14);
     scene_close(&scene);
 }
 
@@ -683,7 +683,7 @@ Test(shard_roll, looking_is_no_roll_in_vain)
         begin_send(&scene, &more[i]);
         run_ms(&scene, 100);
     }
-    cr_expect_leq(scene.shard->vain_count, 1, "%u", scene.shard->vain_count);
+    cr_expect_leq(scene.shard->roll.vain_count, 1, "%u", scene.shard->roll.vain_count);
     scene.fake->is_node_down[1] = scene.fake->is_node_down[2] = false;
     cr_assert(env_sim_run_while_not(scene.world, &first.is_done, 10 * SECOND_NS));
     cr_assert(

@@ -1,7 +1,7 @@
 /* Goal: a shard says that it may sleep only when nobody needs it, tells metadata the truth when it
  * does, and its messages age meanwhile. Method: one shard with peers in memory. */
 #include "base/text.h"
-#include "compute/shard/core/ops/core_lite.h"
+#include "compute/shard/core/lite/core_lite.h"
 #include "compute/shard/shard_sleep.h"
 #include "compute/shard/tests/shard_scene.h"
 

@@ -1,6 +1,7 @@
 /* Goal: readers of quiet topics load in parallel, and neither starve other work nor are starved by
  * it, however small the cache is. Method: one shard with peers in memory, whose log has a busy
  * topic and several quiet ones. Each message has a block of its own. */
+#include "compute/shard/shard_fetch.h"
 #include "compute/shard/tests/shard_scene.h"
 
 #define BUSY_TOPIC   7u
@@ -71,7 +72,7 @@ static uint32_t loads_in_flight(void)
     for (uint32_t i = 0; i < SHARD_FETCH_LOADS_MAX; i++) {
         const struct shard_fetch_load *load = &scene.shard->fetch.loads[i];
 
-        count += load->shard != NULL && !log_reader_is_idle(&load->reader);
+        count += !shard_load_is_idle(&load->reader);
     }
     return count;
 }

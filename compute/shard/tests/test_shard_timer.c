@@ -204,7 +204,7 @@ Test(shard_timer, those_whose_blocks_are_gone_are_reported_once)
     send_at(wall(&scene) + 2000);
     send_many(&scene, 1);
     uint64_t trim = scene.shard->core.next_position;
-    scene.shard->wants_checkpoint = true;
+    scene.shard->checkpoint.is_wanted = true;
     send_many(&scene, 5);
     scene.fake->shard.trim = trim; /* as if nothing had held it */
     restart();

@@ -1,6 +1,7 @@
 /* Goal: a shard that goes on from what a standby read is the shard that a whole replay gives, and
  * one whose standby read anything else does without it. Method: the real standby beside the real
  * owner, with peers in memory. */
+#include "compute/shard/core/state/tests/state_hash.h"
 #include "compute/shard/standby_private.h"
 
 #include "compute/shard/tests/shard_scene.h"
@@ -68,15 +69,15 @@ static uint64_t take_over(void)
     start_shard(&scene);
     close_standby();
     until_serving(&scene);
-    uint64_t resumed_at = scene.shard->replay.resumed_at;
-    uint64_t checkpoint = scene.shard->replay.checkpoint;
+    uint64_t resumed_at = scene.shard->life.replay.resumed_at;
+    uint64_t checkpoint = scene.shard->life.replay.checkpoint;
     uint64_t hash = shard_state_hash(&scene.shard->core.state);
 
     release();
     start_shard(&scene);
     until_serving(&scene);
-    cr_assert_eq(scene.shard->replay.resumed_at, 0);
-    cr_assert_eq(scene.shard->replay.checkpoint, checkpoint);
+    cr_assert_eq(scene.shard->life.replay.resumed_at, 0);
+    cr_assert_eq(scene.shard->life.replay.checkpoint, checkpoint);
     cr_assert_eq(shard_state_hash(&scene.shard->core.state), hash);
     cr_assert_eq(env_sim_log_errors(scene.world), 0);
     scene_close(&scene);
@@ -105,7 +106,8 @@ Test(standby, a_move_does_not_wait_for_blocks_that_went_to_the_bucket_meanwhile)
     until_read();
     uint64_t durable = scene.shard->log.durable;
     send_many(&scene, 400);
-    uint64_t floor = segment_map_find(&scene.shard->segments, scene.shard->trim_limit)->row.base;
+    uint64_t floor =
+        segment_map_find(&scene.shard->segments, scene.shard->checkpoint.trim_limit)->row.base;
     cr_assert_gt(floor, durable);
     release();
     for (uint32_t i = 0; i < scene.fake->segment_count; i++)
@@ -162,7 +164,7 @@ Test(standby, a_prefix_of_another_log_is_dropped)
         until_read();
         release();
         start_shard(&scene);
-        struct log_prefix *prefix = &scene.shard->replay.prefix;
+        struct log_prefix *prefix = &scene.shard->life.replay.prefix;
         cr_assert_gt(prefix->end, 10);
         if (wrong == 0)
             prefix->end += 5; /* beyond the seal */
@@ -172,7 +174,7 @@ Test(standby, a_prefix_of_another_log_is_dropped)
             prefix->end -= 1; /* the next block does not follow from the state */
         close_standby();
         until_serving(&scene);
-        cr_assert_eq(scene.shard->replay.resumed_at, 0, "case %u", wrong);
+        cr_assert_eq(scene.shard->life.replay.resumed_at, 0, "case %u", wrong);
         cr_assert_eq(messages_left(&scene), count);
         cr_assert_eq(env_sim_log_errors(scene.world), 0);
         scene_close(&scene);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/transaction/core_transaction.h"
 #include "tools/admin/admin_file.h"
 #include "tools/backup/backup_manifest.h"
@@ -119,7 +120,7 @@ static void write_transactions(void)
 
     shard_core_init(&core, admin.mem, &limits);
     core.format = &format;
-    shard_core_start(&core, 0);
+    core_dispatch_start(&core, 0);
     for (unsigned i = 0; i < 3; i++) {
         struct record_message message = { .message_id = bytes_make(&"abc"[i], 1) };
 
@@ -130,7 +131,7 @@ static void write_transactions(void)
             STATUS_OK);
         shard_core_close(&core);
     }
-    while (!shard_core_checkpoint_step(&core))
+    while (!core_dispatch_checkpoint_step(&core))
         continue;
     shard_core_close(&core);
     shard_core_time(&core, 9000);
@@ -147,7 +148,7 @@ static void write_transactions(void)
     put(BLOCKS, fixture.blocks, fixture.piece.bytes);
     for (unsigned i = 0; i < FIXTURE_BLOCKS; i++)
         raw_block_unref(raws[i]);
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
 }
 
 Test(backup, a_transaction_is_a_message_from_its_commit_on)

@@ -6,7 +6,7 @@
 
 #include "cluster-tests/sim/harness/sim_watch.h"
 #include "compute/ownership.h"
-#include "compute/shard/core/state/hold.h"
+#include "compute/shard/core/retention/hold.h"
 #include "compute/shard/shard_private.h"
 #include "meta/node/metadata_node_private.h"
 
@@ -209,7 +209,7 @@ static void look_at_drops(
 
 static void look_at_floor(struct shard *shard, void *context)
 {
-    uint64_t lowest = u64_max(hold_lowest(&shard->core.state), shard->scanned);
+    uint64_t lowest = u64_max(hold_lowest(&shard->core.state), shard->retention.scanned);
 
     if (lowest < shard->cold.floor)
         sim_cold_ledger_fail((struct sim_cold_ledger *)context,

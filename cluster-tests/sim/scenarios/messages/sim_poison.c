@@ -2,7 +2,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_poison.h"
 
 #include "base/text.h"
-#include "compute/shard/core/custody/custody_state.h"
+#include "compute/shard/core/state/custody_state.h"
 
 #define POISON_PERIOD 150u /* one value in so many kills */
 #define POISON_END    600u /* later values are sound, so that the drain ends in time */

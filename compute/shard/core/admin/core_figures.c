@@ -1,8 +1,9 @@
 /* See core_figures.h. */
 #include "compute/shard/core/admin/core_figures.h"
 
+#include "compute/shard/core/admin/core_group.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/state/footprint.h"
+#include "compute/shard/core/state/usage/footprint.h"
 
 static struct figures_row *row_at(
     struct figures_walk *walk, struct topic_id topic, enum figures_kind kind, uint64_t number)

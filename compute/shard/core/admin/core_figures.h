@@ -1,7 +1,7 @@
 /* Core. A shard's part of the figures in the lists of topics and groups (net/proto/figures.h). */
 #pragma once
 
-#include "compute/shard/core/admin/core_group.h"
+#include "compute/shard/core/ops/shard_core.h"
 #include "net/proto/figures.h"
 
 struct figures_walk {

@@ -1,11 +1,12 @@
 /* See core_gauges.h. */
 #include "compute/shard/core/admin/core_gauges.h"
 
+#include "base/array.h"
 #include "compute/shard/core/admin/core_handled.h"
-#include "compute/shard/core/loss/core_unread.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/state/footprint.h"
-#include "compute/shard/core/state/timer_page.h"
+#include "compute/shard/core/retention/core_unread.h"
+#include "compute/shard/core/state/timers/timer_page.h"
+#include "compute/shard/core/state/usage/footprint.h"
 #include "net/proto/sleep.h"
 
 #define PAIRS_MAX (META_GAUGES_BYTES_MAX / 4u) /* no pair is encoded in fewer bytes */
@@ -104,7 +105,7 @@ static struct sleep_group *pair_at(struct snapshot *snapshot, uint64_t topic, ui
         return &pairs[at];
     if (snapshot->pair_count == PAIRS_MAX)
         return NULL;
-    memmove(pairs + at + 1, pairs + at, (snapshot->pair_count++ - at) * sizeof(*pairs));
+    ARRAY_OPEN(pairs, snapshot->pair_count, at);
     pairs[at] = (struct sleep_group){ .topic = topic, .group = group };
     return &pairs[at];
 }

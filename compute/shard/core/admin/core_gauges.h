@@ -3,6 +3,7 @@
 #pragma once
 
 #include "compute/shard/core/admin/core_group.h"
+#include "compute/shard/core/ops/shard_core.h"
 
 /* core_group_each() in steps. It visits the positions from the key *at on, and takes one from
  * *left for each position and each queue. True: it has reached the end. False: *left is 0, and *at

@@ -1,10 +1,12 @@
 /* See core_group.h. */
 #include "compute/shard/core/admin/core_group.h"
 
-#include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/ops/core_custody.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/state/order.h"
-#include "compute/shard/core/state/timer_page.h"
+#include "compute/shard/core/ops/core_use.h"
+#include "compute/shard/core/ops/loads/core_find.h"
+#include "compute/shard/core/state/timers/timer_page.h"
 #include "net/proto/mirror_retries.h"
 
 #define NO_OFFSET     UINT64_MAX
@@ -134,8 +136,7 @@ static void count_waiting_retries(const struct shard_state *state, struct group_
 
     if (!topic_is_retry(row->topic) || row->queue >= MIRROR_SURPLUS_FIRST)
         return;
-    for (uint32_t i = shard_state_queue_index(state, timers, 0);
-        i < state->queue_count && state->queues[i]->topic.value == timers.value; i++)
+    SHARD_EACH_QUEUE (i, state, timers)
         row->inflight +=
             state->queues[i]->timers == NULL ? 0 : state->queues[i]->timers->waiting_count;
 }
@@ -289,23 +290,14 @@ enum status core_ask_group_lag(struct shard_core *core, struct ask_work *work)
 
 /* ---- receipts -------------------------------------------------------------------------------- */
 
-bool core_group_was_reset(const struct shard_core *core, struct group_id group,
-    struct topic_id topic, uint32_t queue, uint64_t given)
-{
-    if (given >= core->state.reset_mark || BUG(core, receipt_outlives_reset))
-        return false;
-    const struct consumption *found = shard_state_consumption(&core->state, group, topic, queue);
-    return found != NULL && given < found->reset_mark;
-}
-
 #define RECEIPT_OF(op) (op)->group, (op)->topic, (op)->queue, (op)->head.given
 
 bool core_group_is_ended(const struct shard_core *core, const struct shard_op *op)
 {
     if (op->wait.kind == SHARD_OP_ACK)
-        return core_group_was_reset(core, RECEIPT_OF((const struct shard_ack *)op));
+        return core_custody_was_reset(core, RECEIPT_OF((const struct shard_ack *)op));
     if (op->wait.kind == SHARD_OP_INVISIBLE)
-        return core_group_was_reset(core, RECEIPT_OF((const struct shard_invisible *)op));
+        return core_custody_was_reset(core, RECEIPT_OF((const struct shard_invisible *)op));
     return op->wait.kind == SHARD_OP_DEAD &&
-           core_group_was_reset(core, RECEIPT_OF((const struct shard_dead *)op));
+           core_custody_was_reset(core, RECEIPT_OF((const struct shard_dead *)op));
 }

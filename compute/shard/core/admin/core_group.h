@@ -8,7 +8,7 @@
  * delivery. Therefore a receipt names the block of its delivery, and a RESET begins a block. */
 #pragma once
 
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/shard_core.h"
 #include "net/proto/group.h"
 
 /* A row without the ages that need a store time. A delivery counts as visible again once it was
@@ -16,11 +16,7 @@
 struct group_queue core_group_counts(const struct shard_core *core, const struct shard_queue *queue,
     const struct consumption *group);
 
-/* Was the group reset in that queue after it was given something? `given` as in struct shard_op. */
-bool core_group_was_reset(const struct shard_core *core, struct group_id group,
-    struct topic_id topic, uint32_t queue, uint64_t given);
-
-/* The same of an operation by a receipt; false of any other. */
+/* Returns true if the operation has a receipt that a reset has ended. */
 bool core_group_is_ended(const struct shard_core *core, const struct shard_op *op);
 
 /* `buried_count`: dead letters that this owner made of the queue since the visit before. */

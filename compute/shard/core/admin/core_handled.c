@@ -2,6 +2,7 @@
 #include "compute/shard/core/admin/core_handled.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/ops/loads/core_find.h"
 
 static_assert(HANDLED_WORD_BITS == OFFSET_SET_WORD_BITS, "words travel as they are stored");
 static_assert(OFFSET_SET_WORDS_MAX * sizeof(struct handled_word) < ASK_ANSWER_BYTES_MAX,

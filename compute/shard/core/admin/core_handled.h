@@ -1,7 +1,7 @@
 /* Core. Marks dead letters as handled, and tells which are (net/proto/handled.h). */
 #pragma once
 
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_ask.h"
 #include "net/proto/handled.h"
 
 /* Returns true if the letter at `offset` is handled. */

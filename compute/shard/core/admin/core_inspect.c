@@ -1,7 +1,7 @@
 /* Core. Answers the questions of net/proto/inspect.h from memory. A walk over many queues takes
  * several turns. */
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/state/timer_page.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/state/timers/timer_page.h"
 #include "net/proto/inspect.h"
 #include "net/proto/mirror_retries.h"
 
@@ -144,5 +144,25 @@ enum status core_ask_summary(struct shard_core *core, struct ask_work *work)
         return status;
     summary->stored_bytes = footprint_live_bytes(&core->state.footprints);
     writer_copy(core_ask_answer(work, sizeof(*summary)), summary, sizeof(*summary));
+    return STATUS_OK;
+}
+
+enum status core_ask_queues(struct shard_core *core, struct ask_work *work)
+{
+    const struct shard_state *state = &core->state;
+    struct reader in = { work->request };
+    struct topic_id topic;
+
+    TRY(reader_u64_le(&in, &topic.value));
+    for (uint32_t i = shard_state_queue_index(state, topic, 0);
+        i < state->queue_count && state->queues[i]->topic.value == topic.value &&
+        state->queues[i]->queue < (topic_is_retry(topic) ? SHARDS_PER_INSTANCE_MAX : QUEUES_MAX);
+        i++) {
+        struct writer *out = core_ask_answer(work, sizeof(uint32_t) + 2 * sizeof(uint64_t));
+
+        writer_u32_le(out, state->queues[i]->queue);
+        writer_u64_le(out, state->queues[i]->min_offset);
+        writer_u64_le(out, state->queues[i]->next_offset);
+    }
     return STATUS_OK;
 }

@@ -1,6 +1,6 @@
 /* Core. The verbs of net/proto/operator_message.h. */
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/ops/core_timer.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/timers/core_timer.h"
 #include "net/proto/operator_message.h"
 
 enum status core_ask_send(UNUSED struct shard_core *core, UNUSED struct ask_work *work)

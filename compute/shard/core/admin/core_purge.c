@@ -2,14 +2,13 @@
 #include "compute/shard/core/admin/core_purge.h"
 
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/ops/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/loss/core_loss.h"
-#include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/ops/core_loss.h"
+#include "compute/shard/core/ops/core_use.h"
 #include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/state/resent_queue.h"
-#include "compute/shard/core/state/timer_page.h"
+#include "compute/shard/core/state/timers/timer_page.h"
 #include "net/proto/space.h"
 
 #define STEP_COST           CORE_ASK_TURN_COST /* a queue costs at least 1 */
@@ -43,13 +42,6 @@ static void step_write(struct shard_core *core, const struct step *step)
 }
 
 /* ---- one queue ------------------------------------------------------------------------------- */
-
-static struct shard_queue *queue_at(
-    const struct shard_state *state, struct topic_id topic, uint32_t i)
-{
-    return i < state->queue_count && state->queues[i]->topic.value == topic.value ? state->queues[i]
-                                                                                  : NULL;
-}
 
 static uint64_t oldest_ms_of(const struct shard_queue *queue)
 {
@@ -110,7 +102,7 @@ static enum status find_newer(struct shard_core *core, struct purge_pass *pass,
         return STATUS_OK;
     }
     step->cost += WALK_COST;
-    enum status status = core_read_walk_to_time(core, queue, before_ms, &pass->walk, wait);
+    enum status status = core_find_walk_to_time(core, queue, before_ms, &pass->walk, wait);
     if (status == STATUS_AGAIN || pass->kind != PURGE_EXPIRY)
         return status == STATUS_INVALID ? STATUS_CORRUPT : status;
     wait->load_position = SHARD_NO_POSITION;
@@ -189,7 +181,7 @@ static enum status cut_queues(
     struct shard_queue *queue;
 
     for (uint32_t i = shard_state_queue_index(&core->state, topic, pass->queue);
-        (queue = queue_at(&core->state, topic, i)) != NULL; i++) {
+        (queue = shard_state_queue_at(&core->state, topic, i)) != NULL; i++) {
         if (queue->queue != pass->queue)
             pass->walk = (struct message_walk){ 0 };
         pass->queue = queue->queue;
@@ -210,7 +202,7 @@ static void count_waiting(
     const struct shard_queue *queue;
 
     for (uint32_t i = shard_state_queue_index(state, topic, 0);
-        (queue = queue_at(state, topic, i)) != NULL; i++) {
+        (queue = shard_state_queue_at(state, topic, i)) != NULL; i++) {
         if (queue->halves != NULL) {
             pass->counts.transaction_count += half_set_count(queue->halves);
             pass->spared_count += half_set_count(queue->halves);

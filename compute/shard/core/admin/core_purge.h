@@ -3,6 +3,7 @@
  * (removal.h), and leaves out the queues of resent dead letters and moved retries. */
 #pragma once
 
+#include "compute/shard/core/ops/loads/core_find.h"
 #include "compute/shard/core/ops/shard_core.h"
 #include "net/proto/purge.h"
 

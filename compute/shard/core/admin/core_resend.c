@@ -5,15 +5,14 @@
  * the group: its attempts begin at 1 and its retention begins now. An order that is repeated within
  * the minute of sent_ids.h makes no second copy, so records may be written before the last call.
  * From format 17 on, a HANDLED record follows the copy (core_handled.h). */
-#include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/admin/core_handled.h"
-#include "compute/shard/core/admin/core_search.h"
-#include "compute/shard/core/classic/core_park.h"
-#include "compute/shard/core/classic/core_retries.h"
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/admin/resent_trace.h"
+#include "compute/shard/core/lite/core_lite.h"
+#include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_park.h"
+#include "compute/shard/core/ops/core_ready.h"
+#include "compute/shard/core/ops/core_use.h"
+#include "compute/shard/core/state/resent_queue.h"
 
 #define LETTER_COST 8u /* see core_ask_spend(): parked polls are looked at for each letter */
 /* After so many bytes without a wait for storage, the order ends as OVERLOAD. Its sender repeats it
@@ -57,7 +56,7 @@ static enum status original_is_pending(
     TRY(resent_trace_origin(core, work, origin));
     const struct consumption *group = shard_state_consumption(
         &core->state, resending->order.group, origin->at.topic, origin->at.queue);
-    if (group == NULL || core_search_is_done(core, group, origin->at.offset, origin->lane))
+    if (group == NULL || core_ready_is_done(core, group, origin->at.offset, origin->lane))
         return STATUS_NOT_FOUND;
     const struct core_use *use =
         core_use_find(core, group->group, origin->at.topic, origin->at.queue);

@@ -11,14 +11,13 @@
 #include <stdlib.h>
 
 #include "compute/shard/core/admin/core_group.h"
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/custody/core_custody.h"
-#include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/ops/core_lite.h"
-#include "compute/shard/core/loss/core_loss.h"
-#include "compute/shard/core/state/order.h"
-#include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/admin/resent_reset.h"
+#include "compute/shard/core/lite/core_lite.h"
+#include "compute/shard/core/ops/core_custody.h"
+#include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_loss.h"
+#include "compute/shard/core/ops/core_use.h"
+#include "compute/shard/core/state/resent_queue.h"
 #include "net/proto/layout.h"
 
 #define MOVES_FIRST 64u

@@ -6,8 +6,9 @@
 #include "compute/shard/core/admin/core_search_back.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/ops/loads/core_find.h"
 #include "compute/shard/core/state/resent_queue.h"
-#include "compute/shard/core/state/timer_page.h"
+#include "compute/shard/core/state/timers/timer_page.h"
 
 #define STEP_LOADS_MAX      256u
 #define STEP_LOOKS_MAX      (1u << 19) /* at queues and blocks */

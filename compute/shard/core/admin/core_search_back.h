@@ -2,7 +2,7 @@
  * have a wanted message, so that an idle topic costs no more in a busy log than in an empty one. */
 #pragma once
 
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_ask.h"
 
 /* The state of one step of a search. It begins as zeroes. */
 struct core_search_back {

@@ -7,8 +7,8 @@
  * What no INDEX tells of is read whole: a log of an earlier format, and the blocks before an INDEX
  * that is lost. */
 #include "compute/shard/core/admin/core_search_private.h"
-#include "compute/shard/core/runs/core_run.h"
-#include "compute/shard/core/runs/hint.h"
+#include "compute/shard/core/ops/loads/core_run.h"
+#include "compute/shard/core/state/runs/hint.h"
 
 #define SUMMARY_RECORDS_LIKE 128u /* a summary or a page costs a turn as much as so many records */
 

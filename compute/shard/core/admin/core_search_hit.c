@@ -1,7 +1,7 @@
 /* Core. Decides which records a search wants, and writes them into its answer. */
 #include "base/assert.h"
 #include "compute/shard/core/admin/core_search_private.h"
-#include "compute/shard/core/state/timer_page.h"
+#include "compute/shard/core/state/timers/timer_page.h"
 
 /* ---- hits ------------------------------------------------------------------------------------ */
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "compute/shard/core/admin/core_search_back.h"
-#include "compute/shard/core/runs/summary.h"
+#include "compute/shard/core/state/runs/summary.h"
 
 #define SEARCH_STEP_ANSWER_BYTES (512u << 10) /* no further hit above it */
 #define SEARCH_RECORD_BYTES_LIKE 64u /* so many bytes beside a body cost as much as a record */

@@ -1,6 +1,6 @@
 /* Core. Gets the blocks of a search, and reads a run of them forward. */
 #include "compute/shard/core/admin/core_search_private.h"
-#include "compute/shard/core/runs/core_run.h"
+#include "compute/shard/core/ops/loads/core_run.h"
 
 #define BLOCK_RECORDS_LIKE 8u /* a block costs a turn as much as so many records */
 

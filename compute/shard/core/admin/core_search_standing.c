@@ -1,36 +1,6 @@
 /* Core. Tells what a message is to each group of its queue now. */
-#include "compute/shard/core/admin/core_search.h"
 #include "compute/shard/core/admin/core_search_private.h"
-#include "compute/shard/core/state/order.h"
-
-static struct search_standing standing_of(const struct shard_core *core,
-    const struct consumption *group, struct search_place place, uint64_t key)
-{
-    const struct order_lane *lane = group->order == NULL ? NULL : order_find(group->order, key);
-    const struct unacked *unacked = consumption_find(group, place.offset);
-    struct search_standing standing = { .place = place, .group = group->group };
-
-    standing.state = place.offset >= group->next ? SEARCH_READY : SEARCH_DONE;
-    if (offset_set_next(&group->waiting, place.offset) == place.offset)
-        standing.state = SEARCH_READY; /* it waits for its filter */
-    if (lane != NULL && lane->waiting_count > 0 && place.offset >= lane->from &&
-        place.offset <= lane->last)
-        standing.state = lane->out_count > 0 ? SEARCH_HELD : SEARCH_READY;
-    if (unacked == NULL)
-        return standing;
-    standing.state = unacked->by_time.key > core->now_ms ? SEARCH_IN_FLIGHT : SEARCH_DUE;
-    standing.attempt = unacked->attempt;
-    standing.visible_at_ms = unacked->by_time.key;
-    return standing;
-}
-
-bool core_search_is_done(
-    const struct shard_core *core, const struct consumption *group, uint64_t offset, uint64_t lane)
-{
-    const struct search_place place = { group->queue->topic, group->queue->queue, offset };
-
-    return standing_of(core, group, place, lane).state == SEARCH_DONE;
-}
+#include "compute/shard/core/ops/core_ready.h"
 
 void core_search_standings_write(struct search *search)
 {
@@ -48,7 +18,7 @@ void core_search_standings_write(struct search *search)
                 consumption_find(queue->groups[k], place.offset) == NULL)
                 continue;
             struct search_standing standing =
-                standing_of(search->core, queue->groups[k], place, search->query.lane);
+                core_ready_standing(search->core, queue->groups[k], place, search->query.lane);
 
             search_standing_encode(core_ask_answer(search->work, SEARCH_ITEM_BYTES_MAX), &standing);
         }

@@ -1,6 +1,7 @@
 /* Core. The leaps of a search by time, oldest first. The search leaps as far as the queues' own
  * indexes allow. Timers are in no index, so it does not leap in a topic that has some. */
 #include "compute/shard/core/admin/core_search_private.h"
+#include "compute/shard/core/ops/loads/core_find.h"
 #include "compute/shard/core/state/resent_queue.h"
 
 /* Whether the queue's index leads to messages that are wanted. */
@@ -86,8 +87,7 @@ static bool time_find_begin(struct search *search, struct topic_id topic, struct
     const struct shard_state *state = &search->core->state;
     bool is_known = true;
 
-    for (uint32_t i = shard_state_queue_index(state, topic, 0);
-        i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+    SHARD_EACH_QUEUE (i, state, topic) {
         if (!has_time(search, state->queues[i]))
             continue;
         struct message_spot spot =

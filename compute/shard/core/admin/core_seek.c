@@ -1,12 +1,12 @@
 /* Core. Resets a group to given offsets: the verb ASK_GROUP_SEEK (net/proto/inspect.h). It checks
  * the whole request before it writes. Unlike core_reset.c, it leaves lite topics and resent dead
  * letters as they are. */
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/custody/core_custody.h"
+#include "compute/shard/core/lite/core_lite.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/ops/core_custody.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/ops/core_lite.h"
-#include "compute/shard/core/loss/core_loss.h"
+#include "compute/shard/core/ops/core_loss.h"
+#include "compute/shard/core/ops/core_use.h"
 #include "net/proto/inspect.h"
 
 #define MESSAGES_PER_COST 8u /* that a RESET takes back; see core_ask_spend() */

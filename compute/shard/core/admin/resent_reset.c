@@ -1,8 +1,8 @@
 /* See resent_reset.h. */
 #include "compute/shard/core/admin/resent_reset.h"
 
-#include "compute/shard/core/admin/core_search.h"
-#include "compute/shard/core/loss/core_loss.h"
+#include "compute/shard/core/ops/core_loss.h"
+#include "compute/shard/core/ops/core_ready.h"
 #include "compute/shard/core/state/order.h"
 
 struct resent_reset *resent_reset_create(
@@ -51,7 +51,7 @@ static enum status check_open(
     TRY(resent_trace_read(core, work, &reset->trace, &cursor, &record));
     if (group == NULL || record.message.store_time_ms < core_loss_uncounted_ms(core))
         return STATUS_NOT_FOUND;
-    return core_search_is_done(core, group, record.message.offset, order_key(&record.message))
+    return core_ready_is_done(core, group, record.message.offset, order_key(&record.message))
                ? STATUS_NOT_FOUND
                : STATUS_OK;
 }

@@ -7,7 +7,8 @@
  * NOT_FOUND: a record of the chain is gone. CORRUPT, UNAVAILABLE: its block cannot be read. */
 #pragma once
 
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/ops/loads/core_find.h"
 
 struct resent_trace {
     struct search_place at; /* in: where to begin; out: the record that it has come to */

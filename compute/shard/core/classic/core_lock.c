@@ -1,10 +1,13 @@
-/* See core_lock.h. */
-#include "compute/shard/core/classic/core_lock.h"
-
+/* Core. The queue locks of orderly classic consumers: the verbs ASK_LOCK_* of net/proto/member.h.
+ *
+ * A grant and a release are records. A renewal is only in the owner's memory, and is answered
+ * behind a barrier. The next owner starts later than that answer, and counts MEMBER_LOCK_MS from
+ * its own start. So no owner ends a lock earlier than its client expects. core_member.h has the
+ * sweep. */
 #include "base/assert.h"
 #include "base/bug.h"
-#include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/classic/core_member.h"
+#include "compute/shard/core/ops/core_ask.h"
 
 #define OVERTAKEN_MS_MAX 10000u /* no gateway retries a release for so long */
 

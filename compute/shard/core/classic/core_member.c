@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "base/bug.h"
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "net/proto/ids_codec.h"
 

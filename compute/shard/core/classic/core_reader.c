@@ -1,8 +1,8 @@
 /* See core_reader.h. */
 #include "compute/shard/core/classic/core_reader.h"
 
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/classic/reader_set.h"
+#include "compute/shard/core/classic/core_commit.h"
+#include "compute/shard/core/state/reader_set.h"
 
 #define CLOCK_MARGIN_MS 1000u /* the time of a restore comes from another node */
 
@@ -111,7 +111,7 @@ static enum status find_start(
     } else if (check->queue == NULL || restored_ms <= CLOCK_MARGIN_MS) {
         *out = check->queue == NULL ? 0 : check->queue->min_offset;
     } else {
-        TRY(core_read_walk_to_time(
+        TRY(core_find_walk_to_time(
             core, check->queue, restored_ms - CLOCK_MARGIN_MS, &work->start, &op->head.wait));
         *out = work->start.offset;
     }
@@ -132,7 +132,7 @@ enum status core_reader_check_pull(struct shard_core *core, struct pull_work *wo
     if (op->offset > start) {
         /* A push consumer that is sent back asks for its group's position. */
         if (is_shared && check.group == NULL)
-            TRY(core_use_begin_group(core, op, start));
+            TRY(core_commit_begin_group(core, op, start));
         entry->stale_pull = op->offset;
         if (op->has_commit)
             entry->stale_commit = op->commit_offset;

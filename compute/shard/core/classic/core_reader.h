@@ -13,7 +13,7 @@
  * from an old file. So the log also has each reader's last stale offsets. */
 #pragma once
 
-#include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/ops/pull_work.h"
 
 /* Checks a pull that names a reader, and removes its commit if it is stale. INVALID: the offset is
  * stale, and work->at is where to go on. AGAIN and the failures are those of core_read_pull(). */

@@ -1,15 +1,13 @@
 /* See core_retries.h. */
 #include "compute/shard/core/classic/core_retries.h"
 
-#include "compute/shard/core/admin/core_search.h"
 #include "compute/shard/core/classic/core_sent_back.h"
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/mirror/core_dormant.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/loss/core_loss.h"
-#include "compute/shard/core/ops/core_send.h"
+#include "compute/shard/core/ops/core_loss.h"
+#include "compute/shard/core/ops/core_ready.h"
+#include "compute/shard/core/ops/core_use.h"
+#include "compute/shard/core/send/core_send.h"
 #include "compute/shard/core/state/order.h"
-#include "compute/shard/core/state/resent_queue.h"
 #include "net/proto/mirror_retries.h"
 
 #define MOVED_MAX       64u        /* messages in one step of an operation */
@@ -19,10 +17,7 @@
 /* The topic's lowest queue in this shard, or NULL. */
 static const struct shard_queue *first_queue(const struct shard_state *state, struct topic_id topic)
 {
-    uint32_t i = shard_state_queue_index(state, topic, 0);
-
-    return i < state->queue_count && state->queues[i]->topic.value == topic.value ? state->queues[i]
-                                                                                  : NULL;
+    return shard_state_queue_at(state, topic, shard_state_queue_index(state, topic, 0));
 }
 
 static uint64_t next_offset(const struct shard_state *state, struct topic_id topic, uint32_t number)
@@ -173,12 +168,6 @@ struct moving {
     uint64_t size_bytes;
 };
 
-static bool may_move(const struct shard_core *core)
-{
-    return !core->is_full && core->restriction != SHARD_NO_GROWTH &&
-           core->now_ms >= core->unmovable_until_ms;
-}
-
 /* Gives the copy its new place, and what the consumers there expect of a message. */
 static void copy_place(const struct moving *moving, struct record_message *message)
 {
@@ -235,7 +224,7 @@ static enum status copy_move(struct shard_core *core, struct moving *moving)
     enum status status =
         record_message_decode(core_find_body(&moving->cursor), &arena, &record.message);
     if (status == STATUS_OK && message->store_time_ms >= core_loss_uncounted_ms(core) &&
-        !core_search_is_done(core, moving->from, message->offset, order_key(message)))
+        !core_ready_is_done(core, moving->from, message->offset, order_key(message)))
         status = copy_append(core, moving, &record);
     arena_deinit(&arena);
     raw_block_unref(block);
@@ -296,50 +285,10 @@ static enum status move(struct shard_core *core, struct moving *moving)
     return STATUS_OK;
 }
 
-static bool has_open(const struct consumption *group)
-{
-    return group != NULL && consumption_committed(group) < group->queue->next_offset;
-}
-
-/* Returns the group's position in a queue of its retries whose number is at least `first`, or NULL
- * if there is nothing to move now. */
-static struct consumption *movable_retries(
-    const struct shard_core *core, struct group_id id, uint32_t first)
-{
-    const struct shard_state *state = &core->state;
-
-    if (!may_move(core) || queue_resent(id) >= RESENT_LEVELS_FIRST)
-        return NULL;
-    for (uint32_t i = shard_state_queue_index(state, topic_retry(id), first);
-        i < state->queue_count && state->queues[i]->topic.value == topic_retry(id).value &&
-        state->queues[i]->queue < QUEUES_MAX;
-        i++) {
-        struct consumption *group = shard_state_group(state->queues[i], id);
-
-        if (has_open(group) && (group->marks & RECORD_MARK_USED) == 0)
-            return group;
-    }
-    return NULL;
-}
-
-bool core_retries_are_movable(const struct shard_core *core, struct group_id group)
-{
-    return movable_retries(core, group, 0) != NULL;
-}
-
-void core_retries_offer(struct shard_core *core, struct group_id group)
-{
-    if (core_retries_are_movable(core, group))
-        core_interest_offer_group(core, group);
-}
-
 enum status core_retries_to_receives(struct shard_core *core, struct shard_receive *op)
 {
-    /* Retries that were copied before format 17 may have no position to be moved from. */
-    if (core_dormant_wake_retries(core, op->group))
-        core_retries_begin(core, op->group, op->retry.dead_queue);
     struct moving moving = {
-        .from = movable_retries(core, op->group, 0), .waiter = &op->head.wait, .topic = op->topic
+        .from = core_ready_retries(core, op->group, 0), .waiter = &op->head.wait, .topic = op->topic
     };
 
     return moving.from == NULL || topic_is_retry(op->topic) ? STATUS_OK : move(core, &moving);
@@ -376,15 +325,16 @@ enum status core_retries_to_pulls(struct shard_core *core, struct shard_pull *op
     if (op->topic.value != topic_retry(op->group).value)
         return STATUS_OK;
     struct moving held = moving;
-    held.from = movable_retries(core, op->group, MIRROR_SURPLUS_FIRST);
+    held.from = core_ready_retries(core, op->group, MIRROR_SURPLUS_FIRST);
     if (held.from != NULL)
         TRY(move(core, &held));
     core_interest_on_time(core); /* deliveries whose time ran out count as visible */
-    for (uint32_t i = 0; i < state->queue_count && moving.count == 0 && may_move(core);) {
+    for (uint32_t i = 0;
+        i < state->queue_count && moving.count == 0 && core_ready_may_move(core);) {
         const struct topic_id topic = state->queues[i]->topic;
 
         moving.from = shard_state_consumption(state, op->group, topic, queue_resent(op->group));
-        if (has_open(moving.from) && is_left_to_pulls(core, moving.from))
+        if (core_ready_has_open(moving.from) && is_left_to_pulls(core, moving.from))
             TRY(move(core, &moving));
         i = topic.value == UINT64_MAX
                 ? state->queue_count

@@ -33,8 +33,3 @@ void core_retries_begin(struct shard_core *core, struct group_id group, uint32_t
  * operation goes on also if copies cannot be moved now. */
 MUST_USE enum status core_retries_to_receives(struct shard_core *core, struct shard_receive *op);
 MUST_USE enum status core_retries_to_pulls(struct shard_core *core, struct shard_pull *op);
-
-/* Whether a receive of the group would move retries now. */
-bool core_retries_are_movable(const struct shard_core *core, struct group_id group);
-/* If so, wakes one parked poll of the group, whatever its topic is. */
-void core_retries_offer(struct shard_core *core, struct group_id group);

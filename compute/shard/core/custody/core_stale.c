@@ -1,8 +1,8 @@
 /* See core_stale.h. */
 #include "compute/shard/core/custody/core_stale.h"
 
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/custody/core_custody.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/ops/core_custody.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/state/order.h"
 #include "net/proto/custody.h"

@@ -3,12 +3,11 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/custody/core_custody.h"
-#include "compute/shard/core/custody/custody_state.h"
-#include "compute/shard/core/ops/core_order.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/ops/core_custody.h"
 #include "compute/shard/core/ops/core_plan.h"
+#include "compute/shard/core/ops/core_use.h"
+#include "compute/shard/core/order/core_order.h"
 #include "net/proto/custody.h"
 
 #define RESERVATIONS_MAX 64u
@@ -132,17 +131,6 @@ static struct trial_reservation *reservation_find(struct shard_core *core, uint6
 
 /* ---- suspects -------------------------------------------------------------------------------- */
 
-bool core_trial_is_owed(const struct shard_core *core, const struct unacked *entry)
-{
-    bool has_failed = entry->custody == CUSTODY_OVERDUE || entry->custody == CUSTODY_FAILED;
-    bool is_unanswered = entry->custody == CUSTODY_PLAIN   ? entry->client != 0
-                         : entry->custody == CUSTODY_ALONE ? !entry->is_undisturbed
-                                                           : !has_failed;
-
-    return is_unanswered && entry->trial_count < CUSTODY_TRIALS_MAX &&
-           core_custody_is_stored(core) && !BUG(core, buried_without_trial);
-}
-
 /* A message that waits for another member's filter is none, and neither is one that is behind
  * another in its lane. */
 static bool is_suspect(
@@ -156,7 +144,7 @@ static bool is_suspect(
         return true;
     return (lane != NULL ? lane->by_time.key : entry->by_time.key) <= core->now_ms &&
            attempt_max > 0 && entry->attempt >= attempt_max && !entry->is_suspended &&
-           core_trial_is_owed(core, entry);
+           core_custody_owes_trial(core, entry);
 }
 
 static struct trial_request request_of(const struct shard_receive *op)

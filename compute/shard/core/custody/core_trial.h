@@ -12,11 +12,9 @@
  * repeated up to CUSTODY_TRIALS_MAX times in all. */
 #pragma once
 
-#include "compute/shard/core/ops/core_consume.h"
+#include "compute/shard/core/ops/receive_work.h"
 
 void core_trial_deinit(struct shard_core *core);
-/* Returns true if the message has used all attempts, but may not become a dead letter yet. */
-bool core_trial_is_owed(const struct shard_core *core, const struct unacked *entry);
 /* Serves a reserved client. NOT_FOUND: the client is not reserved. IN_USE: it gets nothing now.
  * OK: the receive has tried to take a suspect, and `work` has the outcome. */
 MUST_USE enum status core_trial_receive(struct shard_core *core, struct receive_work *work);

@@ -3,12 +3,11 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/mirror/core_mirror.h"
-#include "compute/shard/core/ops/core_timer.h"
-#include "compute/shard/core/state/lane_set.h"
-#include "compute/shard/core/state/timer_fold.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/ops/core_use.h"
+#include "compute/shard/core/state/timers/timer_fold.h"
+#include "compute/shard/core/timers/core_timer.h"
 #include "net/proto/mirror_timers.h"
 
 #define DUE_MS_MAX ((uint64_t)(UINT32_MAX / TIMER_PAGE_OF_HOUR) * TIMER_PAGE_HOUR_MS)
@@ -83,8 +82,7 @@ static bool consumes_retries(const struct shard_core *core, struct topic_id retr
     const struct shard_state *state = &core->state;
     const struct group_id group = topic_owner_group(retries);
 
-    for (uint32_t i = shard_state_queue_index(state, retries, 0);
-        i < state->queue_count && state->queues[i]->topic.value == retries.value; i++) {
+    SHARD_EACH_QUEUE (i, state, retries) {
         if (core_use_find(core, group, retries, state->queues[i]->queue) != NULL)
             return true;
     }
@@ -122,8 +120,7 @@ bool core_dormant_wake_retries(struct shard_core *core, struct group_id group)
     const struct shard_state *state = &core->state;
     const struct topic_id timers = topic_timers(topic_retry(group));
 
-    for (uint32_t i = shard_state_queue_index(state, timers, 0);
-        i < state->queue_count && state->queues[i]->topic.value == timers.value; i++) {
+    SHARD_EACH_QUEUE (i, state, timers) {
         if (state->queues[i]->timers == NULL || !state->queues[i]->timers->is_dormant)
             continue;
         write_dormant(core,

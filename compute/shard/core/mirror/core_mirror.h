@@ -8,7 +8,7 @@
  * A shard does not know which topics are mirrors. compute/router/ask_mirror.h checks that first. */
 #pragma once
 
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_ask.h"
 #include "compute/shard/core/state/lane_set.h"
 
 /* Returns NULL if the shard has no such lane. */

@@ -6,12 +6,12 @@
  * A message is stored as it came, also if its producer had delayed it or if it repeats an id: the
  * source has decided all that. A dead letter is a MOVE, so that it can be listed and resent. */
 #include "base/assert.h"
-#include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_retries.h"
-#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/mirror/core_dormant.h"
 #include "compute/shard/core/mirror/core_mirror.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_park.h"
+#include "compute/shard/core/ops/core_use.h"
 #include "net/proto/meta_rpc.h"
 
 #define LISTS_BYTES_MAX (1u << 20) /* for the keys and properties of one message */

@@ -1,5 +1,5 @@
 /* Core. The verb ASK_MIRROR_FORGET (net/proto/mirror_retries.h). One record does all of it. */
-#include "compute/shard/core/mirror/core_mirror.h"
+#include "compute/shard/core/ops/core_ask.h"
 
 enum status core_ask_mirror_forget(struct shard_core *core, struct ask_work *work)
 {

@@ -1,9 +1,10 @@
 /* Core. The verb ASK_MIRROR_POSITIONS (net/proto/mirror.h). A copied position is never behind a
  * message that the group has not consumed at the source. If the exact place is not known, the group
  * stands earlier and gets some messages twice. */
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/mirror/core_mirror.h"
+#include "compute/shard/core/ops/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_use.h"
+#include "compute/shard/core/state/lane_set.h"
 
 #define POSITIONS_PER_COST 4u /* that stay as they are; see core_ask_spend() */
 

@@ -1,8 +1,9 @@
 /* Core. Answers the questions of net/proto/mirror_read.h. Like every question, they are answered
  * only after a barrier, so a mirror never sees a message that is not durable. */
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/state/timer_page.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/ops/loads/core_find.h"
+#include "compute/shard/core/state/timers/timer_page.h"
 #include "net/proto/mirror_read.h"
 #include "net/proto/mirror_retries.h"
 

@@ -5,8 +5,8 @@
  * when it began. The recall of a reported timer therefore lies behind the scan, and a later scan
  * finds it. */
 #include "base/checksum.h"
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/state/timer_fold.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/state/timers/timer_page.h"
 #include "net/proto/mirror_timers.h"
 
 #define LOADS_MAX        64u
@@ -39,8 +39,7 @@ static uint64_t lowest_of(const struct shard_state *state, struct topic_id topic
 {
     uint64_t lowest = UINT64_MAX;
 
-    for (uint32_t i = shard_state_queue_index(state, topic_timers(topic), 0);
-        i < state->queue_count && state->queues[i]->topic.value == topic_timers(topic).value; i++) {
+    SHARD_EACH_QUEUE (i, state, topic_timers(topic)) {
         if (state->queues[i]->timers != NULL)
             lowest = u64_min(lowest, timer_page_lowest(state->queues[i]->timers));
     }

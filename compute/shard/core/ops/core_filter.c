@@ -2,10 +2,8 @@
 #include "compute/shard/core/ops/core_filter.h"
 
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/ops/core_waiting.h"
-#include "compute/shard/core/retry/core_gate.h"
 #include "net/proto/layout.h"
 
 /* A poll is known late by up to a sweep, or by the interval at which gateways tell of it. */
@@ -176,8 +174,7 @@ static void replace_oldest(struct shard_core *core, struct filter_set *set)
 
 static bool has_begun(const struct shard_state *state, struct topic_id topic, struct group_id group)
 {
-    for (uint32_t i = shard_state_queue_index(state, topic, 0);
-        i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+    SHARD_EACH_QUEUE (i, state, topic) {
         if (shard_state_group(state->queues[i], group) != NULL)
             return true;
     }
@@ -333,24 +330,6 @@ void core_filter_sweep(struct shard_core *core, const struct core_filter_hooks *
 }
 
 /* ---- questions ------------------------------------------------------------------------------- */
-
-bool core_filter_finds_unseen(
-    const struct shard_core *core, const struct consumption *group, uint64_t filter_id)
-{
-    const struct live_filter *live = filter_set_find(
-        filter_sets_find(&core->state.filters, group->queue->topic, group->group), filter_id);
-    struct aside_cursor cursor = { 0 };
-
-    if (live == NULL)
-        return false;
-    if (group->aside != NULL) {
-        cursor = *aside_cursor(group->aside, live);
-        if (aside_next(group->aside, &cursor) != NULL)
-            return true;
-    }
-    return core_gate_space(core, group) > 0 &&
-           offset_set_next(&group->waiting, cursor.offset) != OFFSET_SET_NONE;
-}
 
 static void line_put(const struct shard_core *core, struct ask_work *work,
     const struct filter_set *set, const struct live_filter *live)

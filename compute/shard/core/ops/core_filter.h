@@ -14,7 +14,6 @@
  * Below FORMAT_MESSAGING no filter is live, and each receive goes by its own. */
 #pragma once
 
-#include "compute/shard/core/state/aside.h"
 #include "compute/shard/core/ops/shard_core.h"
 #include "net/proto/filter_live.h"
 
@@ -41,15 +40,3 @@ void core_filter_sweep(struct shard_core *core, const struct core_filter_hooks *
 /* Before each step of a checkpoint: writes the next filters again. True: more are left, and the
  * checkpoint has to wait for them. */
 bool core_filter_restate(struct shard_core *core, bool is_begin);
-
-/* Private: use the next function. */
-bool core_filter_finds_unseen(
-    const struct shard_core *core, const struct consumption *group, uint64_t filter_id);
-
-/* Messages of this queue wait for a filter, and a receive with this one could examine some. */
-static inline bool core_filter_has_unseen(
-    const struct shard_core *core, const struct consumption *group, uint64_t filter_id)
-{
-    return (group->aside != NULL || group->waiting.count > 0) &&
-           core_filter_finds_unseen(core, group, filter_id);
-}

@@ -1,15 +1,12 @@
 /* Sets of parked polls in one sorted array; `firing` is the list of those to be told. */
 #include "compute/shard/core/ops/core_interest.h"
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/shard/core/classic/core_retries.h"
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/ops/core_filter.h"
-#include "compute/shard/core/ops/core_lite.h"
-#include "compute/shard/core/ops/core_order.h"
-#include "compute/shard/core/ops/core_waiting.h"
-#include "compute/shard/core/retry/core_gate.h"
+#include "compute/shard/core/ops/core_gate.h"
+#include "compute/shard/core/ops/core_ready.h"
+#include "compute/shard/core/ops/core_use.h"
 
 /* The budget of a message for the filters of one group's polls, in the units of filter_test(). A
  * send is done in one turn of the loop, and each of its messages is tested. */
@@ -20,19 +17,10 @@
 static uint32_t set_index(
     const struct shard_core *core, struct topic_id topic, struct group_id group)
 {
-    uint32_t low = 0, high = core->interest_count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        const struct interest_set *set = core->interests[middle];
-
-        if (set->topic.value < topic.value ||
-            (set->topic.value == topic.value && set->group.value < group.value))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, core->interest_count,
+        core->interests[i]->topic.value < topic.value ||
+            (core->interests[i]->topic.value == topic.value &&
+                core->interests[i]->group.value < group.value));
 }
 
 static struct interest_set *set_find(
@@ -54,18 +42,12 @@ static struct interest_set *set_make(
     if (set != NULL)
         return set;
     uint32_t i = set_index(core, topic, group);
-    if (core->interest_count == core->interest_capacity) {
-        core->interest_capacity = core->interest_capacity == 0 ? 8 : 2 * core->interest_capacity;
-        core->interests = (struct interest_set **)mem_realloc(
-            core->mem, core->interests, core->interest_capacity * sizeof(core->interests[0]));
-    }
-    memmove(core->interests + i + 1, core->interests + i,
-        (core->interest_count - i) * sizeof(core->interests[0]));
+    ARRAY_GROW(core->mem, core->interests, core->interest_count, core->interest_capacity, 8);
+    ARRAY_OPEN(core->interests, core->interest_count, i);
     set = (struct interest_set *)mem_alloc(core->mem, sizeof(*set));
     set->topic = topic;
     set->group = group;
     core->interests[i] = set;
-    core->interest_count++;
     return set;
 }
 
@@ -76,9 +58,7 @@ static void set_release(struct shard_core *core, struct interest_set *set)
     if (set->parked_count > 0)
         return;
     ASSERT(core->interests[i] == set);
-    memmove(core->interests + i, core->interests + i + 1,
-        (core->interest_count - i - 1) * sizeof(core->interests[0]));
-    core->interest_count--;
+    ARRAY_REMOVE(core->interests, core->interest_count, i);
     mem_free(core->mem, set);
 }
 
@@ -95,64 +75,12 @@ static void fire(struct shard_core *core, struct shard_interest *interest)
     set_release(core, set);
 }
 
-/* Fresh messages that may be delivered; of an ordered group, any. */
-static bool has_fresh(const struct shard_core *core, const struct consumption *consumption)
-{
-    if (consumption->order != NULL)
-        return core_order_is_available(core, consumption);
-    return consumption->next < consumption->queue->next_offset &&
-           core_gate_space(core, consumption) > 0 && core_waiting_has_space(core, consumption);
-}
-
-bool core_interest_is_available(
-    const struct shard_core *core, const struct consumption *group, uint64_t filter_id)
-{
-    const struct unacked *due =
-        order_laneless_count(group) > 0 ? consumption_first_due(group) : NULL;
-
-    if (core_use_holds(core, group))
-        return false;
-    return (due != NULL && due->by_time.key <= core->now_ms) || has_fresh(core, group) ||
-           core_filter_has_unseen(core, group, filter_id);
-}
-
-/* Something that this poll could get now. Messages that no receive has looked at count whatever its
- * filter will say. */
-static bool is_available(const struct shard_core *core, const struct shard_interest *interest)
-{
-    const struct shard_state *state = &core->state;
-
-    for (uint32_t i = shard_state_queue_index(state, interest->topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == interest->topic.value; i++) {
-        const struct shard_queue *queue = state->queues[i];
-        const struct consumption *consumption = shard_state_group(queue, interest->group);
-
-        if (consumption == NULL &&
-            (!queue_is_for(queue->queue, interest->group) ||
-                core_use_find(core, interest->group, queue->topic, queue->queue) != NULL))
-            continue;
-        if (consumption == NULL
-                ? queue->next_offset > queue->min_offset && core->restriction != SHARD_NO_GROWTH
-                : core_interest_is_available(core, consumption, interest->filter_id))
-            return true;
-    }
-    return core->has_classic && !topic_is_retry(interest->topic) &&
-           core_retries_are_movable(core, interest->group);
-}
-
-/* Polls of lite topics differ in what they subscribe to: each is asked. */
-static bool is_for(const struct shard_core *core, const struct shard_interest *interest)
-{
-    return interest->filter.lite_client != 0 ? core_lite_has_ready(core, interest)
-                                             : is_available(core, interest);
-}
-
 /* The oldest poll of the set that could get something. */
 static void offer(struct shard_core *core, const struct interest_set *set)
 {
     struct shard_interest *interest = set->parked;
 
-    while (interest != NULL && !is_for(core, interest))
+    while (interest != NULL && !core_ready_poll(core, interest))
         interest = interest->filter.lite_client != 0 ? interest->next : NULL;
     if (interest != NULL)
         fire(core, interest);
@@ -164,7 +92,7 @@ void core_interest_on_lite(struct shard_core *core, const struct consumption *gr
     struct shard_interest *interest = set == NULL ? NULL : set->parked;
 
     group = lite_state_subscribed(&core->state, group);
-    if (group == NULL || !core_lite_is_ready(core, group))
+    if (group == NULL || !core_ready_lite(core, group))
         return;
     while (interest != NULL && lite_state_subscription(group, interest->filter.lite_client) == NULL)
         interest = interest->next;
@@ -181,7 +109,7 @@ void core_interest_add(struct shard_core *core, struct shard_interest *interest)
     interest->is_firing = false;
     DL_APPEND(set->parked, interest);
     set->parked_count++;
-    if (is_for(core, interest))
+    if (core_ready_poll(core, interest))
         fire(core, interest); /* what came while the caller looked elsewhere */
 }
 
@@ -259,7 +187,7 @@ static struct shard_interest *first_wanting(
 void core_interest_on_message(struct shard_core *core, const struct record_message *message)
 {
     if (core->has_classic && topic_is_retry(message->topic))
-        core_retries_offer(core, topic_owner_group(message->topic));
+        core_interest_offer_retries(core, topic_owner_group(message->topic));
     uint32_t i = set_index(core, message->topic, (struct group_id){ 0 });
     if (message->queue >= LITE_QUEUE_FIRST) {
         const struct shard_queue *queue =
@@ -314,7 +242,7 @@ void core_interest_on_ack(
         shard_state_consumption(&core->state, group, topic, queue);
     if (consumption != NULL && found->lite_name != NULL)
         core_interest_on_lite(core, consumption);
-    else if (consumption != NULL && has_fresh(core, consumption))
+    else if (consumption != NULL && core_ready_has_fresh(core, consumption))
         fire(core, set->parked);
     else if (consumption != NULL && consumption->waiting.count > 0 &&
              core_gate_space(core, consumption) == 1)
@@ -329,8 +257,10 @@ void core_interest_offer(struct shard_core *core, struct topic_id topic, struct 
         offer(core, set);
 }
 
-void core_interest_offer_group(struct shard_core *core, struct group_id group)
+void core_interest_offer_retries(struct shard_core *core, struct group_id group)
 {
+    if (core_ready_retries(core, group, 0) == NULL)
+        return;
     for (uint32_t i = 0; i < core->interest_count; i++) {
         const struct interest_set *set = core->interests[i];
 
@@ -353,7 +283,7 @@ void core_interest_offer_each(struct shard_core *core, struct topic_id topic, st
         next = interest->next;
         if (is_among(interest->filter_id, asked, asked_count))
             continue;
-        bool is_wanted = is_for(core, interest);
+        bool is_wanted = core_ready_poll(core, interest);
         if (is_wanted || interest->filter.lite_client == 0)
             asked[asked_count++] = interest->filter_id;
         if (is_wanted)
@@ -363,8 +293,7 @@ void core_interest_offer_each(struct shard_core *core, struct topic_id topic, st
 
 static bool is_held_by_order(const struct shard_state *state, const struct interest_set *set)
 {
-    for (uint32_t i = shard_state_queue_index(state, set->topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == set->topic.value; i++) {
+    SHARD_EACH_QUEUE (i, state, set->topic) {
         const struct consumption *group = shard_state_group(state->queues[i], set->group);
 
         if (group != NULL &&
@@ -392,7 +321,7 @@ void core_interest_look_again(struct shard_core *core)
     for (uint32_t i = core->interest_count; i-- > 0;) {
         struct interest_set *set = core->interests[i];
 
-        if (set->parked->filter.lite_client == 0 && !is_available(core, set->parked))
+        if (set->parked->filter.lite_client == 0 && !core_ready_poll(core, set->parked))
             continue;
         for (uint32_t left = set->parked_count; left > 0; left--) /* the last takes the set along */
             fire(core, set->parked);

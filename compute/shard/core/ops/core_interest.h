@@ -20,17 +20,14 @@ void core_interest_on_ack(
     struct shard_core *core, struct topic_id topic, struct group_id group, uint32_t queue);
 /* Who was told takes nothing: somebody else of the group, if something is there. */
 void core_interest_offer(struct shard_core *core, struct topic_id topic, struct group_id group);
-/* One poll of the group, of any topic. */
-void core_interest_offer_group(struct shard_core *core, struct group_id group);
+/* If a receive of the group would move its retries now: one of its polls, of any topic. */
+void core_interest_offer_retries(struct shard_core *core, struct group_id group);
 /* For each filter of the group's polls: one of them, if it could get something. */
 void core_interest_offer_each(
     struct shard_core *core, struct topic_id topic, struct group_id group);
 /* One poll of each group that is no longer ordered, and still has messages held up by its order. */
 void core_interest_on_concurrent(struct shard_core *core,
     bool (*is_concurrent)(struct group_id group, void *context), void *context);
-/* A receive with this filter would get something from that queue, or at least come further. */
-bool core_interest_is_available(
-    const struct shard_core *core, const struct consumption *group, uint64_t filter_id);
 /* All whose group could get something: after a change that touches many, which is rare. */
 void core_interest_look_again(struct shard_core *core);
 /* Something has changed in a lite topic: one poll of its subscribers, if it could get something. */

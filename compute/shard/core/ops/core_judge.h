@@ -6,7 +6,7 @@
  * however expensive a single message is. */
 #pragma once
 
-#include "compute/shard/core/ops/core_consume.h"
+#include "compute/shard/core/ops/receive_work.h"
 
 #define CORE_JUDGE_BUDGET 500000 /* of one call, in the units of filter_test() */
 /* A call that has used more goes on only after the loop has served its sockets. */

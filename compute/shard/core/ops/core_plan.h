@@ -1,8 +1,9 @@
-/* Core. The steps of which a receive is made, for those who choose its messages in another way than
- * core_consume.c, which has them. A plan is the records of one queue that are not written yet. */
+/* Core. The steps of which every kind of receive is made, in whatever order it chooses its
+ * messages. A plan is the records of one queue that are not written yet. */
 #pragma once
 
-#include "compute/shard/core/ops/core_consume.h"
+#include "compute/shard/core/ops/receive_work.h"
+#include "compute/shard/core/state/aside.h"
 
 struct receive_plan {
     struct record delivery;
@@ -49,6 +50,24 @@ MUST_USE enum status core_plan_look_due(struct receive_work *work, struct consum
 void core_plan_miss(struct shard_core *core, struct receive_work *work,
     const struct shard_queue *queue, struct consumption *group, uint64_t offset, uint64_t position);
 
+/* The receive has examined this item, and leaves it set aside. */
+void core_plan_leave(struct receive_work *work, struct consumption *group, struct aside_item *item);
+
+static inline void core_plan_note_walk(
+    struct receive_work *work, const struct shard_queue *queue, uint64_t offset, uint64_t position)
+{
+    work->has_walk = true;
+    work->walk_queue = queue->queue;
+    work->walk = (struct message_walk){ offset, position };
+}
+
+/* The last call's walk stopped in this queue. */
+static inline bool core_plan_has_walk(
+    const struct receive_work *work, const struct shard_queue *queue)
+{
+    return work->has_walk && work->walk_queue == queue->queue;
+}
+
 static inline bool core_plan_may_take(const struct receive_work *work)
 {
     return work->taken_count < work->op->message_max && !work->is_throttled && !work->is_paused &&
@@ -60,7 +79,3 @@ static inline uint32_t core_plan_attempt(const struct unacked *unacked)
 {
     return unacked->attempt + (unacked->is_suspended ? 0 : 1);
 }
-/* In core_ack.c. Makes a dead letter of the delivery, whose message is under the cursor. FULL: a
- * record keeps it invisible for a while. OVERLOAD: nothing happened. CORRUPT. */
-MUST_USE enum status core_dead_move(struct shard_core *core, const struct record_receipt *delivery,
-    const struct shard_retry *retry, const struct message_cursor *cursor);

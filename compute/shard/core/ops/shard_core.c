@@ -3,19 +3,10 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/shard/core/classic/core_park.h"
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/ops/core_filter.h"
-#include "compute/shard/core/ops/core_footprint.h"
-#include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/classic/core_member.h"
-#include "compute/shard/core/ops/core_page.h"
-#include "compute/shard/core/ops/core_renew.h"
-#include "compute/shard/core/custody/core_trial.h"
-#include "compute/shard/core/ops/core_timer.h"
-#include "compute/shard/core/retry/core_blocked.h"
-#include "compute/shard/core/runs/core_run.h"
-#include "compute/shard/core/runs/core_tags.h"
+#include "compute/shard/core/ops/core_park.h"
+#include "compute/shard/core/ops/loads/core_run.h"
+#include "compute/shard/core/ops/loads/core_tags.h"
+#include "compute/shard/core/state/usage/footprint_fold.h"
 
 #define AHEAD_SHARE   20      /* a log that is ahead runs slower by this part */
 #define AGE_LITTLE_MS 60000u  /* retention may leap so far when the owner changes */
@@ -100,10 +91,6 @@ void shard_core_deinit(struct shard_core *core)
     shard_state_deinit(&core->state);
     mem_free(core->mem, core->part);
     mem_free(core->mem, core->tallies);
-    core_renew_deinit(core);
-    core_trial_deinit(core);
-    core_blocked_deinit(core);
-    core_use_deinit(core);
     sent_ids_deinit(&core->sent_back, core->mem);
     for (uint32_t i = 0; i < core->interest_count; i++)
         mem_free(core->mem, core->interests[i]);
@@ -118,7 +105,6 @@ void shard_core_start(struct shard_core *core, uint64_t next_position)
     core->now_ms = u64_max(core->now_ms, core->state.time_ms); /* time in the log never falls */
     core->clock_ms = 0;
     core->state.timers.lost.count = 0; /* earlier owners have reported them */
-    core_use_start(core);
     if (BUG(core, meter_lost_at_failover))
         meter_deinit(&core->state.meter, core->mem);
 }
@@ -274,7 +260,6 @@ bool shard_core_set_back(struct shard_core *core)
     core->now_ms -= core->ahead_ms;
     core->kept_ms = u64_min(core->kept_ms, core->now_ms);
     core->unreadable_until_ms = core->unmovable_until_ms = 0;
-    core_use_set_back(core, core->ahead_ms);
     sent_ids_deinit(&core->sent_back, core->mem);
     for (uint32_t i = 0; i < core->client_count; i++)
         core->clients[i].seen_ms -= u64_min(core->clients[i].seen_ms, core->ahead_ms);
@@ -517,16 +502,6 @@ struct raw_block *shard_core_take(struct shard_core *core)
     return block;
 }
 
-void shard_core_durable(struct shard_core *core, uint64_t raw_bytes)
-{
-    ASSERT(core->pending_bytes >= raw_bytes);
-    core->pending_bytes -= raw_bytes;
-    if (!core->is_refusing || shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
-        return;
-    core->is_refusing = false;
-    core_interest_look_again(core); /* their hints were used up */
-}
-
 /* ---- finding blocks -------------------------------------------------------------------------- */
 
 struct raw_block *shard_core_block(struct shard_core *core, uint64_t position)
@@ -541,6 +516,13 @@ enum status shard_core_unreadable(const struct shard_core *core, uint64_t positi
     if (position == core->unreadable_position && core->now_ms < core->unreadable_until_ms)
         return core->unreadable_status;
     return stall_skips(&core->stall, position) ? STATUS_UNAVAILABLE : STATUS_AGAIN;
+}
+
+void shard_core_mark_unreadable(struct shard_core *core, uint64_t position, enum status status)
+{
+    core->unreadable_position = position;
+    core->unreadable_until_ms = core->now_ms + SHARD_UNREADABLE_MS;
+    core->unreadable_status = status == STATUS_CORRUPT ? STATUS_CORRUPT : STATUS_UNAVAILABLE;
 }
 
 /* ---- checkpoints, trims, what metadata deleted ----------------------------------------------- */
@@ -575,6 +557,25 @@ void shard_core_write_accounts(
     }
 }
 
+static void write_footprints(struct shard_core *core)
+{
+    const struct footprint *next = NULL;
+
+    if (shard_core_format(core) < FORMAT_MESSAGING)
+        return;
+    footprint_fold_estimate(&core->state);
+    uint8_t *buffer = (uint8_t *)mem_realloc(core->mem, NULL, RECORD_PAGES_BYTES_MAX);
+    do { /* an empty record says that the log has no message */
+        struct writer out = writer_make(buffer, RECORD_PAGES_BYTES_MAX);
+
+        footprint_encode(&out, &core->state.footprints, &next);
+        ASSERT(!out.failed);
+        (void)shard_core_write(
+            core, &(struct record){ .type = RECORD_FOOTPRINT, .pages = writer_slice(&out) });
+    } while (next != NULL);
+    mem_free(core->mem, buffer);
+}
+
 /* Repeats what no part of a checkpoint has. */
 static void restate(struct shard_core *core)
 {
@@ -597,10 +598,6 @@ bool shard_core_checkpoint_step(struct shard_core *core)
     struct record record = { .type = RECORD_CHECKPOINT };
     bool is_begin = !core->checkpoint.is_open;
 
-    if (is_begin && core_page_step(core))
-        return false;
-    if (core_filter_restate(core, is_begin) || core_member_restate(core, is_begin))
-        return false;
     tell_age(core); /* what follows is counted in it */
     if (is_begin) {
         checkpoint_begin(&core->checkpoint, &core->state, 1 + core->next_position,
@@ -612,7 +609,7 @@ bool shard_core_checkpoint_step(struct shard_core *core)
     (void)shard_core_write(core, &record);
     if (is_begin) {
         core->checkpoint_begin = core->open->position;
-        core_footprint_write(core);
+        write_footprints(core);
         restate(core);
     }
     if (is_begin && is_indexing(core))
@@ -652,14 +649,4 @@ void shard_core_trim(struct shard_core *core, uint64_t position)
 {
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_TRIM, .trim_position = position });
-    core_interest_look_again(core); /* groups that were at their limit */
-}
-
-uint64_t shard_core_wake_at_ms(const struct shard_core *core)
-{
-    const struct heap_node *first = heap_first(&core->state.due);
-    bool is_wanted = core->interest_count > 0 || core->is_announcing;
-    uint64_t at_ms = first != NULL && is_wanted ? first->key : UINT64_MAX;
-
-    return core->uses == NULL ? at_ms : u64_min(at_ms, core_use_wake_at_ms(core));
 }

@@ -8,12 +8,12 @@
  * change. */
 #pragma once
 
+#include "compute/shard/core/operation.h"
+#include "compute/shard/core/ops/core_cut.h"
 #include "compute/shard/core/raw_block.h"
 #include "compute/shard/core/stall.h"
 #include "compute/shard/core/state/checkpoint.h"
-#include "compute/shard/core/operation.h"
-#include "compute/shard/core/ops/core_cut.h"
-#include "compute/shard/core/ops/timer_merge.h"
+#include "compute/shard/core/state/timers/timer_merge.h"
 
 #define SHARD_PENDING_BYTES_DEFAULT      (32u << 20)
 #define SHARD_CACHE_BYTES_DEFAULT        (32u << 20)
@@ -29,6 +29,7 @@
 #define SHARD_CHECK_MS_DEFAULT           30000u
 #define SHARD_TRANSACTIONS_DEFAULT       100000u
 #define SHARD_CHECK_COUNT_DEFAULT        15u
+#define TIMER_NEAR_MS_DEFAULT            4200000u /* a page's hour, and time to walk its chain */
 /* Message ids do not compress, and there are as many as messages: a checkpoint that has them comes
  * less often. */
 #define SHARD_IDS_CHECKPOINT_SHARE 64u
@@ -292,76 +293,19 @@ uint64_t shard_core_barrier(struct shard_core *core);
 void shard_core_close(struct shard_core *core);
 /* The oldest closed block, the caller's reference; NULL: none. */
 struct raw_block *shard_core_take(struct shard_core *core);
-/* In a block of `raw_bytes` everything is durable now. */
-void shard_core_durable(struct shard_core *core, uint64_t raw_bytes);
 /* A block by position, open, closed or cached; NULL: it has to be loaded. */
 struct raw_block *shard_core_block(struct shard_core *core, uint64_t position);
+/* Notes that the block at `position` cannot be loaded. Step the operations that wait for it. */
+void shard_core_mark_unreadable(struct shard_core *core, uint64_t position, enum status status);
 /* Why a block that is not in memory should not be loaded now: a load of it just failed, or this
  * step skips its segment (stall.h). AGAIN: it should. */
 MUST_USE enum status shard_core_unreadable(const struct shard_core *core, uint64_t position);
 
-struct message_cursor {
-    struct raw_block *block; /* borrowed */
-    uint32_t message;        /* index in it */
-    uint64_t position;       /* walk on from here */
-};
-
-/* What is known of a message's place without a load: a walk for it begins here. */
-struct message_spot {
-    uint64_t offset, position;
-    uint64_t time_ms; /* of `offset`, as it was stored; 0: not known */
-    uint64_t page;    /* the block whose index page says more; SHARD_NO_POSITION: none */
-    uint64_t end;     /* with a page: it is not behind this block */
-};
-
-struct message_spot core_find_spot(
-    struct shard_core *core, const struct shard_queue *queue, uint64_t offset);
-/* For the first message stored at or after that time. */
-struct message_spot core_find_spot_before(
-    struct shard_core *core, const struct shard_queue *queue, uint64_t time_ms);
-/* A walk from `spot` needs the block at `position`. */
-void core_find_want_page(
-    struct shard_core *core, uint64_t position, const struct message_spot *spot);
-/* Right after a walk: its operation waits for the block at `position`. */
-void core_find_wait(struct shard_core *core, struct shard_waiter *waiter, uint64_t position);
-/* What to load for it: that block, or first one with an index page. It asks again after either. */
-uint64_t core_find_next_load(struct shard_core *core, struct shard_waiter *waiter);
-
-/* At the block from which the queue's index says to walk. */
-struct message_cursor core_find_from(const struct shard_queue *queue, uint64_t offset);
-/* The first message of the queue whose offset is >= `offset`, from cursor->position on. NOT_FOUND:
- * no such message is left; AGAIN: the block at cursor->position is not in memory. */
-MUST_USE enum status core_find(struct shard_core *core, const struct shard_queue *queue,
-    uint64_t offset, struct message_cursor *cursor);
-
-static inline uint64_t core_find_offset(const struct message_cursor *cursor)
-{
-    return cursor->block->messages[cursor->message].offset;
-}
-
-static inline struct bytes core_find_body(const struct message_cursor *cursor)
-{
-    return raw_block_body(cursor->block, cursor->message);
-}
-
-struct message_walk {
-    uint64_t offset, position;
-};
-
-/* Walks on from *walk (zeroes: the beginning) to the first message stored at or after `time_ms`, or
- * to the queue's end. AGAIN: the block at walk->position is not in memory, or *scan_left messages
- * were looked at. */
-MUST_USE enum status core_find_time(struct shard_core *core, const struct shard_queue *queue,
-    uint64_t time_ms, struct message_walk *walk, uint32_t *scan_left);
-
 /* Enough log since the newest complete checkpoint, whoever wrote it: a multiple of its size. */
 bool shard_core_wants_checkpoint(const struct shard_core *core);
-/* Writes the next record of a checkpoint: index pages before it, BEGIN, a part, or END (true). */
+/* Writes the next record of a checkpoint: BEGIN, a part, or END (true). */
 bool shard_core_checkpoint_step(struct shard_core *core);
 /* Metadata has it no longer. Nothing where nothing is known of it. */
 void shard_core_forget(struct shard_core *core, struct topic_id topic, struct group_id group);
 /* A TRIM record: blocks below `position` are gone. core_loss_trim() also counts the losses. */
 void shard_core_trim(struct shard_core *core, uint64_t position);
-
-/* Earliest time at which an expiry may wake an interest or end a use; UINT64_MAX: none. */
-uint64_t shard_core_wake_at_ms(const struct shard_core *core);

@@ -3,10 +3,10 @@
 #include "compute/shard/core/state/checkpoint.h"
 
 #include "base/assert.h"
-#include "compute/shard/core/retry/slice.h"
 #include "compute/shard/core/state/lane_set.h"
-#include "compute/shard/core/classic/reader_set.h"
-#include "compute/shard/core/state/timer_fold.h"
+#include "compute/shard/core/state/reader_set.h"
+#include "compute/shard/core/state/slice.h"
+#include "compute/shard/core/state/timers/timer_fold.h"
 
 /* A group's kind says the form of its deliveries. */
 enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJECT_TIMERS = 12 };

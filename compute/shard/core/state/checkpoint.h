@@ -26,7 +26,7 @@
  * Kinds 20 and 21 are in lite_state.h. */
 #pragma once
 
-#include "compute/shard/core/custody/custody_state.h"
+#include "compute/shard/core/state/custody_state.h"
 #include "compute/shard/core/state/shard_state.h"
 
 #define CHECKPOINT_PART_BYTES      (256u << 10) /* an object that is larger has a part of its own */

@@ -1,6 +1,8 @@
 /* See filter_set.h. */
 #include "compute/shard/core/state/filter_set.h"
 
+#include "base/array.h"
+
 #define CAPACITY_FIRST    8u
 #define ARENA_BYTES_MAX   (1u << 20)
 #define DECODED_PER_BYTES 8u /* an estimate of the memory for each byte of a filter's text */
@@ -33,19 +35,9 @@ void filter_sets_deinit(struct filter_sets *sets, struct mem *mem)
 uint32_t filter_sets_index(
     const struct filter_sets *sets, struct topic_id topic, struct group_id group)
 {
-    uint32_t low = 0, high = sets->count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        const struct filter_set *set = sets->at[middle];
-
-        if (set->topic.value < topic.value ||
-            (set->topic.value == topic.value && set->group.value < group.value))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, sets->count,
+        sets->at[i]->topic.value < topic.value ||
+            (sets->at[i]->topic.value == topic.value && sets->at[i]->group.value < group.value));
 }
 
 struct filter_set *filter_sets_find(
@@ -67,15 +59,9 @@ static struct filter_set *set_create(
 
     set->topic = record->topic;
     set->group = record->group;
-    if (sets->count == sets->capacity) {
-        sets->capacity = u32_max(CAPACITY_FIRST, 2 * sets->capacity);
-        sets->at = (struct filter_set **)mem_realloc(
-            mem, (void *)sets->at, sets->capacity * sizeof(sets->at[0]));
-    }
-    memmove((void *)(sets->at + i + 1), (void *)(sets->at + i),
-        (sets->count - i) * sizeof(sets->at[0]));
+    ARRAY_GROW(mem, sets->at, sets->count, sets->capacity, CAPACITY_FIRST);
+    ARRAY_OPEN(sets->at, sets->count, i);
     sets->at[i] = set;
-    sets->count++;
     sets->memory_bytes += sizeof(*set);
     return set;
 }

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 
 #define CAPACITY_FIRST    4u
@@ -38,17 +39,7 @@ void half_set_destroy(struct half_set *set, struct mem *mem)
 
 uint32_t half_list_index(const struct half_list *list, uint64_t number)
 {
-    uint32_t low = 0, high = list->count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (list->at[middle].number < number)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, list->count, list->at[i].number < number);
 }
 
 static struct half *list_from(const struct half_list *list, uint64_t number)
@@ -83,8 +74,7 @@ static struct half *insert(struct half_set *set, const struct half *half)
 
     if (list->memory == NULL || list->at + list->count == list->memory + list->capacity)
         resize(list, set->mem);
-    memmove(list->at + i + 1, list->at + i, (list->count - i) * sizeof(*half));
-    list->count++;
+    ARRAY_OPEN(list->at, list->count, i);
     list->at[i] = *half;
     return &list->at[i];
 }

@@ -1,6 +1,7 @@
 /* Names and subscribers in sorted lists. A subscription is linked to both of its ends. */
 #include "compute/shard/core/state/lite_state.h"
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
@@ -14,11 +15,8 @@
 
 static void list_insert(struct mem *mem, struct lite_list *list, uint32_t index, void *item)
 {
-    if (list->count == list->capacity) {
-        list->capacity = u32_max(2 * list->capacity, CAPACITY_FIRST);
-        list->at = (void **)mem_realloc(mem, list->at, list->capacity * sizeof(list->at[0]));
-    }
-    memmove(list->at + index + 1, list->at + index, (list->count++ - index) * sizeof(list->at[0]));
+    ARRAY_GROW(mem, list->at, list->count, list->capacity, CAPACITY_FIRST);
+    ARRAY_OPEN(list->at, list->count, index);
     list->at[index] = item;
 }
 
@@ -34,17 +32,7 @@ static void list_remove(struct lite_list *list, uint32_t index, uint32_t count)
 static uint32_t list_index(const struct lite_list *list,
     bool (*is_before)(const void *item, const void *key), const void *key)
 {
-    uint32_t low = 0, high = list->count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (is_before(list->at[middle], key))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, list->count, is_before(list->at[i], key));
 }
 
 /* ---- names ----------------------------------------------------------------------------------- */

@@ -1,7 +1,7 @@
 /* See member_set.h. */
 #include "compute/shard/core/state/member_set.h"
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "base/checksum.h"
 
 #define CAPACITY_FIRST 16u
@@ -20,17 +20,7 @@ static int compare(const struct member_claim *claim, const struct record_claim *
 
 uint32_t member_set_index(const struct member_set *set, const struct record_claim *key)
 {
-    uint32_t low = 0, high = set->count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (compare(set->at[middle], key) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, set->count, compare(set->at[i], key) < 0);
 }
 
 struct member_claim *member_set_find(const struct member_set *set, const struct record_claim *key)
@@ -73,15 +63,9 @@ static struct member_claim *insert(
 {
     struct member_claim *claim = (struct member_claim *)mem_alloc(mem, sizeof(*claim));
 
-    if (set->count == set->capacity) {
-        set->capacity = set->capacity == 0 ? CAPACITY_FIRST : 2 * set->capacity;
-        set->at = (struct member_claim **)mem_realloc(
-            mem, set->at, set->capacity * sizeof(struct member_claim *));
-    }
-    memmove(
-        set->at + index + 1, set->at + index, (set->count - index) * sizeof(struct member_claim *));
+    ARRAY_GROW(mem, set->at, set->count, set->capacity, CAPACITY_FIRST);
+    ARRAY_OPEN(set->at, set->count, index);
     set->at[index] = claim;
-    set->count++;
     claim->group = record->group;
     claim->topic = record->topic;
     claim->queue = record->queue;

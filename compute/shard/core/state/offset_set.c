@@ -2,6 +2,8 @@
  * space on both sides. */
 #include "compute/shard/core/state/offset_set.h"
 
+#include "base/array.h"
+
 #define CAPACITY_FIRST 4u
 
 static struct offset_word *word_at(const struct offset_set *set, uint32_t index)
@@ -12,17 +14,7 @@ static struct offset_word *word_at(const struct offset_set *set, uint32_t index)
 /* The index of the first word whose number is not below `word`. */
 static uint32_t word_index(const struct offset_set *set, uint64_t word)
 {
-    uint32_t low = 0, high = set->word_count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (word_at(set, middle)->number < word)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, set->word_count, word_at(set, i)->number < word);
 }
 
 static bool is_word(const struct offset_set *set, uint32_t index, uint64_t word)

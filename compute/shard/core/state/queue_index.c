@@ -1,6 +1,7 @@
 /* A sorted array that loses its head by trims and every second entry when it is full. */
 #include "compute/shard/core/state/queue_index.h"
 
+#include "base/array.h"
 #include "base/assert.h"
 
 #define CAPACITY_FIRST  8
@@ -100,16 +101,8 @@ void queue_index_add(struct queue_index *index, struct mem *mem,
 
 const struct queue_index_entry *queue_index_find(const struct queue_index *index, uint64_t offset)
 {
-    uint32_t low = 0, high = index->count; /* entries before `low` are <= offset */
+    uint32_t low = BISECT(i, 0, index->count, live(index)[i].offset <= offset);
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (live(index)[middle].offset <= offset)
-            low = middle + 1;
-        else
-            high = middle;
-    }
     return low == 0 ? NULL : live(index) + low - 1;
 }
 
@@ -143,16 +136,8 @@ void queue_index_page_out(struct queue_index *index, struct mem *mem,
 const struct queue_index_entry *queue_index_find_time(
     const struct queue_index *index, uint64_t time_ms)
 {
-    uint32_t low = 0, high = index->count;
+    uint32_t low = BISECT(i, 0, index->count, live(index)[i].time_ms < time_ms);
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (live(index)[middle].time_ms < time_ms)
-            low = middle + 1;
-        else
-            high = middle;
-    }
     return low == 0 ? NULL : live(index) + low - 1;
 }
 

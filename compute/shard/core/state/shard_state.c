@@ -1,15 +1,13 @@
 /* Queues and their groups in sorted arrays of pointers. */
 #include "compute/shard/core/state/shard_state.h"
 
+#include "base/array.h"
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "base/prefetch.h"
-#include "compute/shard/core/retry/slice.h"
-#include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/state/lane_set.h"
-#include "compute/shard/core/classic/reader_set.h"
-#include "compute/shard/core/runs/tag_list.h"
-#include "compute/shard/core/state/timer_fold.h"
+#include "compute/shard/core/state/reader_set.h"
+#include "compute/shard/core/state/runs/tag_list.h"
+#include "compute/shard/core/state/timers/timer_fold.h"
 
 #define CAPACITY_FIRST       4
 #define PREFETCHED_BYTES_MAX 2048 /* of an index: in a longer one the CPU sees what comes */
@@ -109,33 +107,14 @@ void shard_state_prefetch_behind(const struct shard_state *state, uint32_t i)
 uint32_t shard_state_queue_index(
     const struct shard_state *state, struct topic_id topic, uint32_t queue)
 {
-    uint32_t low = 0, high = state->queue_count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        const struct shard_queue *at = state->queues[middle];
-
-        if (at->topic.value < topic.value || (at->topic.value == topic.value && at->queue < queue))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, state->queue_count,
+        state->queues[i]->topic.value < topic.value ||
+            (state->queues[i]->topic.value == topic.value && state->queues[i]->queue < queue));
 }
 
 static uint32_t group_index(const struct shard_queue *queue, struct group_id group)
 {
-    uint32_t low = 0, high = queue->group_count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (queue->groups[middle]->group.value < group.value)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return BISECT(i, 0, queue->group_count, queue->groups[i]->group.value < group.value);
 }
 
 struct consumption *shard_state_group(const struct shard_queue *queue, struct group_id group)
@@ -298,83 +277,6 @@ struct consumption *shard_state_announce(
     *count = consumption_announce(consumption, now_ms);
     shard_state_schedule(state, consumption);
     return consumption;
-}
-
-static uint64_t slices_hash(
-    const struct shard_state *state, const struct shard_queue *queue, uint64_t hash)
-{
-    for (uint64_t slice = 0; (slice = half_slice_from(queue->halves, slice + 1)) != 0;) {
-        size_t size_bytes = checkpoint_slice_bytes(queue, slice);
-        struct writer out = writer_make(mem_alloc(state->mem, size_bytes), size_bytes);
-
-        checkpoint_slice_encode(&out, queue, slice, false);
-        ASSERT(!out.failed);
-        hash = checksum_xxh3_seeded(writer_slice(&out), hash);
-        mem_free(state->mem, out.base);
-    }
-    return hash;
-}
-
-static uint64_t large_hash(
-    const struct shard_state *state, const struct consumption *group, uint64_t hash)
-{
-    size_t size_bytes = slice_bytes(group, SLICE_ITEMS_MAX);
-    void *buffer = mem_realloc(state->mem, NULL, size_bytes);
-
-    for (struct consumption_slice cursor = { CONSUMPTION_DELIVERIES, 0 };
-         cursor.kind != CONSUMPTION_NO_SLICE;) {
-        struct writer out = writer_make(buffer, size_bytes);
-
-        slice_encode(&out, group, SLICE_ITEMS_MAX, &cursor);
-        ASSERT(!out.failed);
-        hash = checksum_xxh3_seeded(writer_slice(&out), hash);
-    }
-    mem_free(state->mem, buffer);
-    return hash;
-}
-
-uint64_t shard_state_hash(const struct shard_state *state)
-{
-    uint64_t head[] = { state->time_ms, state->raw_bytes, state->trim, state->message_count,
-        state->delivery_count, state->queue_count, state->checkpoint_raw_bytes,
-        state->checkpoint_bytes, state->checkpoint_ids_bytes };
-    uint64_t hash = checksum_xxh3(bytes_make(head, sizeof(head)));
-    size_t buffer_bytes = sent_ids_bytes(&state->ids) + meter_bytes(&state->meter);
-    uint8_t *buffer = (uint8_t *)mem_alloc(state->mem, buffer_bytes);
-    struct writer ids = writer_make(buffer, buffer_bytes);
-
-    sent_ids_encode(&ids, &state->ids);
-    if (state->meter.block != 0)
-        meter_encode(&ids, &state->meter);
-    ASSERT(!ids.failed);
-    hash = checksum_xxh3_seeded(writer_slice(&ids), hash);
-    hash = log_index_hash(&state->index, hash);
-    hash = run_directory_hash(&state->runs, hash);
-    hash = account_hash(&state->accounts, hash);
-
-    for (uint32_t i = 0; i < state->queue_count; i++) {
-        const struct shard_queue *queue = state->queues[i];
-
-        for (uint32_t group = 0; group <= queue->group_count; group++) {
-            const struct consumption *consumption = group == 0 ? NULL : queue->groups[group - 1];
-            size_t need = checkpoint_object_bytes(queue, consumption);
-
-            if (need > buffer_bytes) {
-                buffer_bytes = 2 * need;
-                buffer = (uint8_t *)mem_realloc(state->mem, buffer, buffer_bytes);
-            }
-            struct writer out = writer_make(buffer, buffer_bytes);
-            checkpoint_object_encode(&out, queue, consumption);
-            ASSERT(!out.failed);
-            hash = checksum_xxh3_seeded(writer_slice(&out), hash);
-            if (consumption != NULL && consumption->is_large)
-                hash = large_hash(state, consumption, hash);
-        }
-        if (queue->halves != NULL && half_set_is_sliced(queue->halves))
-            hash = slices_hash(state, queue, hash);
-    }
-    mem_free(state->mem, buffer);
-    return hash;
 }
 
 /* By what is in use, not by the capacity of arrays: that does not fall when deliveries end. */

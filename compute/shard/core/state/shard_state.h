@@ -10,20 +10,20 @@
  * effect. */
 #pragma once
 
-#include "compute/shard/core/admin/removal.h"
-#include "compute/shard/core/runs/run_directory.h"
-#include "compute/shard/core/loss/account.h"
+#include "compute/shard/core/sent_ids.h"
 #include "compute/shard/core/state/consumption.h"
 #include "compute/shard/core/state/filter_set.h"
-#include "compute/shard/core/state/footprint.h"
 #include "compute/shard/core/state/half_set.h"
 #include "compute/shard/core/state/lite_state.h"
 #include "compute/shard/core/state/log_index.h"
 #include "compute/shard/core/state/member_set.h"
-#include "compute/shard/core/state/meter.h"
 #include "compute/shard/core/state/queue_index.h"
 #include "compute/shard/core/state/queue_table.h"
-#include "compute/shard/core/sent_ids.h"
+#include "compute/shard/core/state/removal.h"
+#include "compute/shard/core/state/runs/run_directory.h"
+#include "compute/shard/core/state/usage/account.h"
+#include "compute/shard/core/state/usage/footprint.h"
+#include "compute/shard/core/state/usage/meter.h"
 #include "net/proto/record.h"
 
 struct state_key {
@@ -183,6 +183,17 @@ struct consumption *shard_state_consumption(
 /* The index of the first queue that is not before (topic, queue): to walk a topic's queues. */
 uint32_t shard_state_queue_index(
     const struct shard_state *state, struct topic_id topic, uint32_t queue);
+/* Returns the queue with that index if it belongs to the topic, and otherwise NULL. */
+static inline struct shard_queue *shard_state_queue_at(
+    const struct shard_state *state, struct topic_id topic, uint32_t i)
+{
+    return i < state->queue_count && state->queues[i]->topic.value == topic.value ? state->queues[i]
+                                                                                  : NULL;
+}
+/* Loops over the indexes of a topic's queues. */
+#define SHARD_EACH_QUEUE(i, state, of)                                                             \
+    for (uint32_t i = shard_state_queue_index(state, of, 0);                                       \
+        (i) < (state)->queue_count && (state)->queues[i]->topic.value == (of).value; (i)++)
 /* For a walk through all queues and their indexes that is at `i`: see base/prefetch.h. */
 void shard_state_prefetch_behind(const struct shard_state *state, uint32_t i);
 /* For the fold. What is to be made is, if it is not there. */
@@ -225,6 +236,3 @@ static inline struct state_key shard_state_key(
 }
 
 int shard_state_key_compare(struct state_key a, struct state_key b);
-
-/* Of all objects and counters, in key order: equal for equal logs. */
-uint64_t shard_state_hash(const struct shard_state *state);

@@ -2,16 +2,16 @@
  * refused, never asserted. */
 #include "base/assert.h"
 #include "compute/shard/core/state/checkpoint.h"
-#include "compute/shard/core/ops/core_footprint.h"
-#include "compute/shard/core/retry/slice.h"
-#include "compute/shard/core/runs/summary.h"
 #include "compute/shard/core/state/index_page.h"
 #include "compute/shard/core/state/lane_set.h"
-#include "compute/shard/core/classic/reader_set.h"
-#include "compute/shard/core/runs/tag_list.h"
+#include "compute/shard/core/state/reader_set.h"
 #include "compute/shard/core/state/resent_queue.h"
+#include "compute/shard/core/state/runs/summary.h"
+#include "compute/shard/core/state/runs/tag_list.h"
 #include "compute/shard/core/state/shard_state.h"
-#include "compute/shard/core/state/timer_fold.h"
+#include "compute/shard/core/state/slice.h"
+#include "compute/shard/core/state/timers/timer_fold.h"
+#include "compute/shard/core/state/usage/footprint_fold.h"
 #include "net/proto/handled.h"
 
 static bool is_loaded(const struct shard_state *state, struct state_key key)
@@ -822,8 +822,7 @@ static void forget_mirrored_group(struct shard_state *state, struct group_id gro
     footprint_forget(&state->footprints, state->mem, topic_retry(group), (struct group_id){ 0 });
     shard_state_forget(state, topic_retry(group), (struct group_id){ 0 });
     shard_state_forget(state, (struct topic_id){ 0 }, group);
-    for (uint32_t i = shard_state_queue_index(state, dead, 0);
-        i < state->queue_count && state->queues[i]->topic.value == dead.value; i++) {
+    SHARD_EACH_QUEUE (i, state, dead) {
         mem_free(state->mem, state->queues[i]->lanes);
         state->queues[i]->lanes = NULL;
     }
@@ -833,7 +832,7 @@ static void forget_mirrored_group(struct shard_state *state, struct group_id gro
 static enum status fold_forget(
     struct shard_state *state, const struct record *record, UNUSED uint64_t position)
 {
-    core_footprint_estimate(state);
+    footprint_fold_estimate(state);
     if (record->forget.topic.value != 0 && record->forget.group.value != 0) {
         if (record->forget.topic.value == topic_retry(record->forget.group).value)
             forget_mirrored_group(state, record->forget.group);
@@ -968,7 +967,7 @@ static enum status fold_records(
         TRY(record_decode(&frame, &record));
         TRY(fold_record(state, &record, frame.size_bytes, position));
         if (record_has_message(record.type))
-            core_footprint_count(state, &record, frame.size_bytes, position);
+            footprint_fold_count(state, &record, frame.size_bytes, position);
     }
     return count == record_count ? STATUS_OK : STATUS_CORRUPT;
 }

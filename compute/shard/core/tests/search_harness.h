@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define FOUND_MAX 4096u
@@ -42,7 +43,7 @@ static inline void search_turn(struct harness *harness)
 
 static inline void search_checkpoint(struct harness *harness)
 {
-    while (!shard_core_checkpoint_step(&harness->core))
+    while (!core_dispatch_checkpoint_step(&harness->core))
         search_turn(harness);
     search_turn(harness);
     harness->checkpoint = 1 + harness->core.checkpoint_begin;

@@ -4,6 +4,8 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/receive/core_ack.h"
 
 void harness_init(struct harness *harness, const struct shard_limits *limits)
 {
@@ -12,7 +14,7 @@ void harness_init(struct harness *harness, const struct shard_limits *limits)
     *harness = (struct harness){ .now_ms = HARNESS_START_MS };
     mem_init(&harness->mem, 0);
     shard_core_init(&harness->core, &harness->mem, &resolved);
-    shard_core_start(&harness->core, 0);
+    core_dispatch_start(&harness->core, 0);
     shard_core_time(&harness->core, harness->now_ms);
 }
 
@@ -22,7 +24,7 @@ void harness_deinit(struct harness *harness)
         mem_free(&harness->mem, harness->blocks[i].raw);
     mem_free(&harness->mem, harness->blocks);
     mem_free(&harness->mem, harness->answer);
-    shard_core_deinit(&harness->core);
+    core_dispatch_deinit(&harness->core);
     mem_deinit(&harness->mem);
 }
 
@@ -42,7 +44,7 @@ void harness_flush(struct harness *harness)
         kept->raw_bytes = block->raw_bytes;
         kept->record_count = block->record_count;
         kept->checkpoint = harness->checkpoint;
-        shard_core_durable(&harness->core, block->raw_bytes);
+        core_dispatch_durable(&harness->core, block->raw_bytes);
         raw_block_unref(block);
     }
 }
@@ -62,7 +64,7 @@ uint64_t harness_send(
     };
 
     shard_core_time(&harness->core, harness->now_ms);
-    cr_assert_eq(core_send(&harness->core, &op), STATUS_OK);
+    cr_assert_eq(core_dispatch_send(&harness->core, &op), STATUS_OK);
     return op.first_offset;
 }
 
@@ -95,7 +97,7 @@ enum status harness_receive(
 
     core_receive_init(work, op, &harness->mem);
     shard_core_time(&harness->core, harness->now_ms);
-    while ((status = core_receive(&harness->core, work)) == STATUS_AGAIN) {
+    while ((status = core_dispatch_receive(&harness->core, work)) == STATUS_AGAIN) {
         if (work->op->head.wait.load_position != SHARD_NO_POSITION)
             harness_load_for(harness, &work->op->head.wait);
     }
@@ -127,7 +129,7 @@ enum status harness_ask(
 
     shard_core_time(&harness->core, harness->now_ms);
     core_ask_init(&work, &op, &harness->mem);
-    while ((status = core_ask(&harness->core, &work)) == STATUS_AGAIN) {
+    while ((status = core_dispatch_ask(&harness->core, &work)) == STATUS_AGAIN) {
         if (op.head.wait.load_position != SHARD_NO_POSITION)
             harness_load_for(harness, &op.head.wait);
     }
@@ -146,7 +148,7 @@ void harness_take_over(struct harness *harness)
     struct shard_limits limits = harness->core.limits;
     bool from_checkpoint = harness->checkpoint != 0;
 
-    shard_core_deinit(&harness->core);
+    core_dispatch_deinit(&harness->core);
     shard_core_init(&harness->core, &harness->mem, &limits);
     shard_state_deinit(&harness->core.state);
     shard_state_init(&harness->core.state, &harness->mem, from_checkpoint);
@@ -155,7 +157,7 @@ void harness_take_over(struct harness *harness)
                          bytes_make(harness->blocks[i].raw, harness->blocks[i].raw_bytes),
                          harness->blocks[i].record_count, i),
             STATUS_OK);
-    shard_core_start(&harness->core, harness->block_count);
+    core_dispatch_start(&harness->core, harness->block_count);
 }
 
 uint64_t harness_replay(struct harness *harness, uint64_t from, bool from_checkpoint)

@@ -2,10 +2,11 @@
  * what the cache lost is loaded from there, as a storage node would. */
 #pragma once
 
-#include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/ops/core_consume.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/receive/core_receive.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/ops/core_send.h"
+#include "compute/shard/core/send/core_send.h"
+#include "compute/shard/core/state/tests/state_hash.h"
 
 #define HARNESS_START_MS 1000000u
 

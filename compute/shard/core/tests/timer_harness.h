@@ -4,9 +4,10 @@
 
 #include <criterion/criterion.h>
 
-#include "compute/shard/core/ops/core_due.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/timers/core_due.h"
 #include "compute/shard/core/tests/shard_harness.h"
-#include "compute/shard/core/state/timer_fold.h"
+#include "compute/shard/core/state/timers/timer_fold.h"
 
 #define TOPIC    7u
 #define QUEUE    3u
@@ -99,7 +100,7 @@ static inline uint64_t due_count(void)
 
 static inline void checkpoint(void)
 {
-    while (!shard_core_checkpoint_step(&harness.core))
+    while (!core_dispatch_checkpoint_step(&harness.core))
         continue;
     harness_flush(&harness);
     harness.checkpoint = 1 + harness.core.checkpoint_begin;

@@ -1,11 +1,13 @@
 /* See core_transaction.h. A record may change a half_set: no pointer into one is used behind it. */
-#include "compute/shard/core/transaction/core_transaction_private.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/ops/core_send.h"
-#include "compute/shard/core/admin/core_tally.h"
+#include "compute/shard/core/ops/core_tally.h"
+#include "compute/shard/core/ops/loads/core_find.h"
+#include "compute/shard/core/send/core_send.h"
+#include "compute/shard/core/transaction/core_transaction_private.h"
 
 #define CHECK_BYTES_MAX   (1u << 20) /* of the messages in one answer; at least one */
 #define TRIES_MAX         64u        /* of one message within a minute, each rolled back */

@@ -1,7 +1,8 @@
 /* Core. Parks the transactions whose last check is over, ends those that have expired, and lists
  * transactions. See core_transaction.h. */
 #include "base/assert.h"
-#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_ask.h"
+#include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/transaction/core_transaction_private.h"
 
 #define GIVEN_UP_MAX 4096u /* in one call, which the owner makes about once a second */

@@ -1,7 +1,7 @@
 /* Core. What core_transaction.c shares with core_transaction_park.c. */
 #pragma once
 
-#include "compute/shard/core/transaction/core_transaction.h"
+#include "compute/shard/core/ops/shard_core.h"
 
 /* The next queue of half messages from *i on, of this topic or (0) of any. NULL: none. */
 struct shard_queue *core_half_queue_next(

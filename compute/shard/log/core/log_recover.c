@@ -2,8 +2,6 @@
  * longest answer of a fence quorum, which meets every ack quorum. */
 #include "compute/shard/log/core/log_recover.h"
 
-#include "base/assert.h"
-
 struct counts {
     uint32_t there, clean, open; /* open: neither answered nor known dead */
     uint64_t length, suspect_length, lac_hint;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/checksum.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/log/log_command.h"
 #include "compute/shard/log/log_fence.h"
 #include "compute/shard/log/log_reader.h"
@@ -407,14 +408,14 @@ Test(log_replay, folds_everything_or_says_why_not)
     cr_expect_eq(op.checkpoint, 0);
     cr_expect_eq(core.state.trim, LOG_FIXTURE_BLOCKS - 1, "the last record was folded");
     cr_expect_eq(core.cache.count, LOG_FIXTURE_BLOCKS);
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
 
     replay_make(&fixture, &op, &core);
     op.end = 0; /* a log without a block */
     log_replay_submit(&op);
     cr_assert(log_fixture_wait(&fixture));
     cr_expect_eq(op.status, STATUS_OK);
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
 
     fixture.fake->segments[0]
         .replicas[0]
@@ -424,7 +425,7 @@ Test(log_replay, folds_everything_or_says_why_not)
     log_replay_submit(&op);
     cr_assert(log_fixture_wait(&fixture));
     cr_expect_eq(op.status, STATUS_CORRUPT);
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
     for (uint64_t us = 0; us < 5000; us += 97) { /* cancelled at any moment */
         replay_make(&fixture, &op, &core);
         log_replay_submit(&op);
@@ -432,7 +433,7 @@ Test(log_replay, folds_everything_or_says_why_not)
         log_replay_cancel(&op);
         cr_assert(fixture.is_done || log_fixture_wait(&fixture));
         fixture.is_done = false;
-        shard_core_deinit(&core);
+        core_dispatch_deinit(&core);
     }
     env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + SECOND_NS);
     log_fixture_close(&fixture);

@@ -2,6 +2,7 @@
  * Method: one replica. The shard's map names a node that is gone; the test plays the watch. */
 #include <criterion/criterion.h>
 
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/log/log_reader.h"
 #include "compute/shard/log/log_replay.h"
 #include "compute/shard/log/log_sets.h"
@@ -166,7 +167,7 @@ static void expect_replay(enum status status)
 {
     cr_assert(log_fixture_wait(&fixture));
     cr_expect_eq(replay.status, status);
-    shard_core_deinit(&core);
+    core_dispatch_deinit(&core);
 }
 
 Test(log_sets, the_missing_blocks_of_a_replay_share_a_barrier)

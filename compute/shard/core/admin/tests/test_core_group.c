@@ -5,7 +5,9 @@
 
 #include <criterion/criterion.h>
 
-#include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/classic/core_read.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/receive/core_ack.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define TOPIC        7u
@@ -195,7 +197,7 @@ Test(core_group, receipts_end_for_later_owners_too, .init = begin, .fini = end)
         cr_expect(is_ended(GROUP, before) && is_ended(GROUP, 0), "owner %u", owner);
         cr_expect(!is_ended(GROUP, after) && !is_ended(GROUP + 1, before), "owner %u", owner);
         for (bool is_done = owner != 1; !is_done;)
-            is_done = shard_core_checkpoint_step(&h.core);
+            is_done = core_dispatch_checkpoint_step(&h.core);
         h.checkpoint = owner == 1 ? h.core.checkpoint_begin + 1 : h.checkpoint;
         harness_flush(&h);
         uint64_t hash = shard_state_hash(&h.core.state);

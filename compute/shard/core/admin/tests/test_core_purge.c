@@ -4,9 +4,9 @@
 #include "base/prng.h"
 #include "compute/shard/core/admin/core_group.h"
 #include "compute/shard/core/admin/core_purge.h"
-#include "compute/shard/core/ops/core_due.h"
-#include "compute/shard/core/ops/core_lite.h"
-#include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/timers/core_due.h"
+#include "compute/shard/core/lite/core_lite.h"
+#include "compute/shard/core/classic/core_read.h"
 #include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/tests/search_harness.h"
 
@@ -290,7 +290,7 @@ Test(core_purge, random_purges_amid_checkpoints_and_failovers)
             first += prng_below(&prng, 15);
             (void)ask(ASK_TOPIC_PURGE, HARNESS_START_MS + first);
             cr_assert_eq(queue()->min_offset, first);
-        } else if (lot < 4 && shard_core_checkpoint_step(&h.core)) {
+        } else if (lot < 4 && core_dispatch_checkpoint_step(&h.core)) {
             h.checkpoint = 1 + h.core.checkpoint_begin;
             take_over();
         } else if (is_out[k]) {

@@ -1,7 +1,7 @@
 /* Goal: a search finds all that the log has and nothing else, through owners, checkpoints, trims
  * and a part of an earlier format; it reads little, in bounded steps, and leaves the tail cached.
  * Method: a core over a log in memory, whose cache is too small for it. */
-#include "compute/shard/core/ops/core_due.h"
+#include "compute/shard/core/timers/core_due.h"
 #include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/tests/search_harness.h"
 
@@ -267,7 +267,7 @@ static uint32_t turns_of(const struct search_query *query)
     search_query_encode(&out, query);
     struct shard_ask op = { .verb = ASK_SEARCH, .request = writer_slice(&out) };
     core_ask_init(&work, &op, &h.mem);
-    for (; core_ask(&h.core, &work) == STATUS_AGAIN; count++)
+    for (; core_dispatch_ask(&h.core, &work) == STATUS_AGAIN; count++)
         cr_assert_eq(op.head.wait.load_position, SHARD_NO_POSITION);
     core_ask_deinit(&work);
     return count;
@@ -340,7 +340,7 @@ Test(core_search, a_lost_index_costs_a_scan_and_is_told)
     send_range(100, 200);
     search_checkpoint(&h);
     fail_over();
-    core_receive_unreadable(&h.core, lost, STATUS_CORRUPT);
+    shard_core_mark_unreadable(&h.core, lost, STATUS_CORRUPT);
     const struct found *found = search_for(&h, SEARCH_BY_ID, "id", 5);
     cr_expect(found->count == 1 && found->effort.unread_count == 1);
 }

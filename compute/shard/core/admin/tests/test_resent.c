@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 
 #include "compute/shard/core/admin/core_group.h"
-#include "compute/shard/core/ops/core_lite.h"
+#include "compute/shard/core/lite/core_lite.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/tests/search_harness.h"
 
@@ -52,7 +52,7 @@ static void begin(uint8_t of_type)
 
 static void hand_over(void)
 {
-    while (!shard_core_checkpoint_step(&h.core))
+    while (!core_dispatch_checkpoint_step(&h.core))
         continue;
     h.checkpoint = 1 + h.core.checkpoint_begin;
     harness_flush(&h);
@@ -498,7 +498,7 @@ Test(resent, a_reset_of_many_lite_topics_takes_many_short_turns)
     op.request = reset_request(GROUP_TO_LATEST, 0);
     core_ask_init(&work, &op, &h.mem);
     while (status == STATUS_AGAIN) {
-        status = core_ask(&h.core, &work);
+        status = core_dispatch_ask(&h.core, &work);
         uint32_t record_count = h.core.open == NULL ? 0 : h.core.open->record_count;
         cr_assert_leq(record_count, CORE_ASK_TURN_COST + 1);
         cr_assert_eq(work.has_written, written + record_count > 0);

@@ -5,9 +5,10 @@
 #include <criterion/criterion.h>
 
 #include "compute/shard/core/admin/core_group.h"
-#include "compute/shard/core/classic/core_use.h"
-#include "compute/shard/core/ops/core_due.h"
-#include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/ops/core_use.h"
+#include "compute/shard/core/timers/core_due.h"
+#include "compute/shard/core/classic/core_read.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define TOPIC ((struct topic_id){ 7 })
@@ -59,7 +60,7 @@ static inline void classic_fail_over(struct classic *test)
 {
     struct shard_core *core = &test->harness.core;
 
-    while (!shard_core_checkpoint_step(core))
+    while (!core_dispatch_checkpoint_step(core))
         continue;
     harness_flush(&test->harness);
     test->harness.checkpoint = 1 + core->checkpoint_begin;

@@ -4,8 +4,8 @@
 
 #include "base/bug.h"
 #include "base/text.h"
-#include "compute/shard/core/classic/core_lock.h"
 #include "compute/shard/core/classic/core_member.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/tests/shard_harness.h"
 #include "net/proto/ids_codec.h"
 
@@ -191,6 +191,12 @@ static uint32_t count_records(enum record_type type)
             count += frame.type == type;
     }
     return count;
+}
+
+static bool is_locked(struct group_id group, struct topic_id topic, uint32_t queue)
+{
+    return member_set_find(&h.core.state.members,
+               &(struct record_claim){ .group = group, .topic = topic, .queue = queue }) != NULL;
 }
 
 /* ---- members --------------------------------------------------------------------------------- */
@@ -452,11 +458,11 @@ Test(core_member, a_queue_has_one_holder)
     cr_assert_str_eq(lock("b", "12"), "2");
     cr_assert_str_eq(lock("a", "01"), "01");
     cr_assert_eq(count_records(RECORD_LOCK), 3, "a renewal writes no LOCK");
-    cr_assert(core_lock_is_held(&h.core, GROUP, TOPIC, 1));
-    cr_assert_not(core_lock_is_held(&h.core, (struct group_id){ 4 }, TOPIC, 1));
+    cr_assert(is_locked(GROUP, TOPIC, 1));
+    cr_assert_not(is_locked((struct group_id){ 4 }, TOPIC, 1));
     cr_assert_str_eq(unlock("b", "1"), "");
     cr_assert_str_eq(unlock("a", "123"), "1");
-    cr_assert_not(core_lock_is_held(&h.core, GROUP, TOPIC, 1));
+    cr_assert_not(is_locked(GROUP, TOPIC, 1));
     cr_assert_str_eq(lock("b", "01"), "1");
     cr_assert_str_eq(ids(), "", "a lock is no member");
 
@@ -517,7 +523,7 @@ Test(core_member, claims_come_and_go_while_a_checkpoint_is_written)
         cr_assert(join(id, HOME, "*"));
     cr_assert_str_eq(lock("c", "0123"), "0123");
     for (int round = 0; round < 2; round++) {
-        for (int step = 0; !shard_core_checkpoint_step(&h.core); step++) {
+        for (int step = 0; !core_dispatch_checkpoint_step(&h.core); step++) {
             if (round > 0 || step != 2)
                 continue;
             cr_assert(h.core.state.members.is_restating);
@@ -530,7 +536,7 @@ Test(core_member, claims_come_and_go_while_a_checkpoint_is_written)
         take_over();
         cr_assert_str_eq(ids(), "aefghijklnz");
         cr_assert_str_eq(lock("a", "013"), "");
-        cr_assert_not(core_lock_is_held(&h.core, GROUP, TOPIC, 2));
+        cr_assert_not(is_locked(GROUP, TOPIC, 2));
     }
 }
 

@@ -1,7 +1,7 @@
 /* Goal: a stale offset skips nothing, and a valid one is left alone, also by the next owner.
  * Method: pulls and commits that name a reader, at one shard's core. */
 #include "compute/shard/core/classic/tests/classic_harness.h"
-#include "compute/shard/core/classic/reader_set.h"
+#include "compute/shard/core/state/reader_set.h"
 
 #define GROUP_KEY 1u /* the other keys are those of broadcasting members */
 

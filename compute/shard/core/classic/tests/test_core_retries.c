@@ -1,6 +1,6 @@
 /* Goal: what a classic consumer sends back is free, keeps its order, and reaches the group by
  * whichever protocol it consumes. Method: a core with its log in memory. */
-#include "compute/shard/core/classic/core_park.h"
+#include "compute/shard/core/ops/core_park.h"
 #include "compute/shard/core/classic/tests/classic_harness.h"
 #include "net/proto/search.h"
 
@@ -12,8 +12,8 @@ static void send_back(struct classic *test, struct topic_id to, struct record_me
 {
     struct shard_send op = { .topic = to, .messages = &copy, .message_count = 1, .source = source };
 
-    cr_assert_eq(core_send(&test->harness.core, &op), STATUS_OK);
-    cr_assert_eq(core_send(&test->harness.core, &op), STATUS_OK);
+    cr_assert_eq(core_dispatch_send(&test->harness.core, &op), STATUS_OK);
+    cr_assert_eq(core_dispatch_send(&test->harness.core, &op), STATUS_OK);
 }
 
 static void retry(struct classic *test, char letter, uint64_t delay_ms)
@@ -177,10 +177,10 @@ Test(core_retries, a_dead_letter_is_resent_whatever_is_known_of_its_source)
         cr_expect_str_eq(classic_pull(&test, TOPIC, 0), "d");
         core_read_pull_init(&parked, &op, &test.harness.mem);
         cr_assert_eq(core_read_pull(core, &parked), STATUS_NOT_FOUND);
-        core_park_add(core, &parked);
+        core_read_pull_park(core, &parked, true);
         cr_expect_eq(resend_first(&test), SEARCH_RESENT, "case %zu", i);
         cr_expect_eq(core->due_pulls, &parked);
-        core_park_remove(core, &parked);
+        core_read_pull_park(core, &parked, false);
         core_read_pull_deinit(&parked);
         cr_expect_str_eq(classic_pull(&test, RETRIES, 0), "d", "case %zu", i);
         cr_expect_eq(test.first_classic.reconsume_count, 0);

@@ -19,7 +19,7 @@ static bool send_back(
 
     copy.client = connection;
     copy.delivery_time_ms = topic_is_dead(to) ? 0 : test->harness.now_ms + DELAY_MS;
-    cr_assert_eq(core_send(&test->harness.core, &op), STATUS_OK);
+    cr_assert_eq(core_dispatch_send(&test->harness.core, &op), STATUS_OK);
     return test->harness.core.duplicate_count == duplicate_count;
 }
 
@@ -70,7 +70,7 @@ Test(core_sent_back, a_refused_copy_is_not_remembered)
     };
 
     core->restriction = SHARD_NO_GROWTH;
-    cr_assert_eq(core_send(core, &op), STATUS_OVERLOAD);
+    cr_assert_eq(core_dispatch_send(core, &op), STATUS_OVERLOAD);
     core->restriction = SHARD_UNRESTRICTED;
     cr_expect(send_back(&test, RETRIES, 0, 1));
     classic_end(&test);

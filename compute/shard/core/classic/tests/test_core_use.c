@@ -1,7 +1,7 @@
 /* Goal: commits, resets and receives agree on a group's one position in a queue, also over a change
  * of owner. Method: a core with its log in memory. Builds with planted bugs also check that the
  * scenario of each bug gives another result with it. */
-#include "compute/shard/core/classic/core_park.h"
+#include "compute/shard/core/ops/core_park.h"
 #include "compute/shard/core/classic/tests/classic_harness.h"
 #include "net/proto/purge.h"
 
@@ -204,10 +204,10 @@ Test(core_use, a_reset_turns_pulls_back_until_one_follows_it)
     classic_fill(&test, "abcd");
     core_read_pull_init(&parked, &op, &test.harness.mem);
     cr_assert_eq(core_read_pull(core, &parked), STATUS_NOT_FOUND);
-    core_park_add(core, &parked);
+    core_read_pull_park(core, &parked, true);
     reset_to_earliest(&test);
     cr_assert_eq(core->due_pulls, &parked);
-    core_park_remove(core, &parked);
+    core_read_pull_park(core, &parked, false);
     cr_expect_eq(core_read_pull(core, &parked), STATUS_INVALID);
     cr_expect_eq(parked.at, 0);
     core_read_pull_deinit(&parked);
@@ -357,7 +357,7 @@ static uint64_t position_after_a_wake_up(const char *bug)
     core_read_pull_init(&parked, &op, &test.harness.mem);
     cr_assert_eq(core_read_pull(core, &parked), STATUS_NOT_FOUND);
     cr_expect_eq(classic_position(&test, TOPIC), 1);
-    core_park_add(core, &parked);
+    core_read_pull_park(core, &parked, true);
     cr_expect(classic_commit(&test, TOPIC, 2));
     (void)harness_send(&test.harness, TOPIC.value, 1, "x", NULL);
     cr_expect_null(core->due_pulls, "a message of another queue woke it");
@@ -366,7 +366,7 @@ static uint64_t position_after_a_wake_up(const char *bug)
     classic_fill(&test, "c");
     uint64_t block = shard_core_position(core);
     cr_assert_eq(core->due_pulls, &parked);
-    core_park_remove(core, &parked);
+    core_read_pull_park(core, &parked, false);
     cr_expect_eq(core_read_pull(core, &parked), STATUS_OK);
     cr_expect_eq(op.head.wait.position, block);
     core_read_pull_deinit(&parked);
@@ -417,7 +417,7 @@ Test(core_use, a_parked_poll_wakes_when_the_use_ends)
     cr_expect_eq(classic_position(&test, TOPIC), UINT64_MAX, "the receive chose a start");
     classic_park(&test, &poll);
     classic_fill(&test, "b");
-    cr_expect_eq(shard_core_wake_at_ms(core), test.harness.now_ms + CORE_USE_MS);
+    cr_expect_eq(core_dispatch_wake_at_ms(core), test.harness.now_ms + CORE_USE_MS);
     classic_wait(&test, CORE_USE_MS - 1);
     cr_expect_null(core_interest_take(core));
     classic_wait(&test, 1);

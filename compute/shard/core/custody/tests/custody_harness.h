@@ -2,7 +2,7 @@
 #pragma once
 
 #include "compute/shard/core/classic/tests/classic_harness.h"
-#include "compute/shard/core/ops/core_renew.h"
+#include "compute/shard/core/custody/core_renew.h"
 #include "net/proto/custody.h"
 
 #define PERIOD_MS 60000u

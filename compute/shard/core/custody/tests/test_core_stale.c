@@ -3,6 +3,7 @@
  * memory. */
 #include "compute/shard/core/custody/core_stale.h"
 #include "compute/shard/core/custody/tests/custody_harness.h"
+#include "compute/shard/core/receive/core_ack.h"
 
 static struct record_entry held[2];
 static uint64_t held_given;

@@ -1,6 +1,7 @@
 /* Goal: a message becomes a dead letter only by a failure of its own, or after a trial. Method: a
  * shard core with its log in memory. The tests play the gateway's run by hand. */
-#include "compute/shard/core/custody/custody_state.h"
+#include "compute/shard/core/receive/core_ack.h"
+#include "compute/shard/core/state/custody_state.h"
 #include "compute/shard/core/custody/tests/custody_harness.h"
 
 TestSuite(core_trial, .init = custody_begin, .fini = custody_end);

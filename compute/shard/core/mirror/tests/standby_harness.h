@@ -4,9 +4,10 @@
 
 #include <criterion/criterion.h>
 
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/mirror/core_dormant.h"
-#include "compute/shard/core/ops/core_due.h"
-#include "compute/shard/core/state/timer_fold.h"
+#include "compute/shard/core/timers/core_due.h"
+#include "compute/shard/core/state/timers/timer_fold.h"
 #include "compute/shard/core/tests/shard_harness.h"
 #include "net/proto/mirror.h"
 #include "net/proto/mirror_read.h"
@@ -50,7 +51,7 @@ static inline void end(void)
 
 static inline void take_over(struct harness *shard, bool has_checkpoint)
 {
-    while (has_checkpoint && !shard_core_checkpoint_step(&shard->core))
+    while (has_checkpoint && !core_dispatch_checkpoint_step(&shard->core))
         continue;
     harness_flush(shard);
     if (has_checkpoint)
@@ -74,7 +75,7 @@ static inline struct shard_recall send_at(struct harness *shard, uint64_t value,
         .topic = TOPIC, .queue = QUEUE, .messages = &message, .message_count = 1
     };
 
-    cr_assert_eq(core_send(&shard->core, &op), STATUS_OK);
+    cr_assert_eq(core_dispatch_send(&shard->core, &op), STATUS_OK);
     return (struct shard_recall){
         .topic = TOPIC, .timer = op.offsets[0], .due_ms = due_ms, .key = sent_ids_key(&message)
     };

@@ -2,7 +2,7 @@
  * recalled, wherever the mirror or the source stops. Method: two shard cores, and a mirror that
  * keeps nothing between its steps. */
 #include "compute/shard/core/mirror/tests/standby_harness.h"
-#include "compute/shard/core/state/hold.h"
+#include "compute/shard/core/retention/hold.h"
 
 TestSuite(core_dormant, .init = begin, .fini = end);
 

@@ -123,7 +123,7 @@ Test(core_mirror_append, lanes_begin_and_advance_while_a_checkpoint_is_written)
     core->limits.checkpoint_part_bytes = 1;
     for (head.lane.queue = 0; head.lane.queue < 8; head.lane.queue += 2)
         cr_assert_eq(append(NEW, 10, ""), STATUS_OK);
-    for (uint64_t step = 0; !shard_core_checkpoint_step(core); step++) {
+    for (uint64_t step = 0; !core_dispatch_checkpoint_step(core); step++) {
         for (head.lane.queue = 0; head.lane.queue < 8 && step < 3; head.lane.queue++) {
             bool is_new = head.lane.queue % 2 == 1 && step == 0;
 

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "base/prng.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define BUSY       1u
@@ -55,7 +56,7 @@ static void end_round(void)
         seen.group_bytes += block->raw_bytes;
         seen.largest_group_bytes = u32_max(seen.largest_group_bytes, seen.group_bytes);
         seen.group_bytes = block->is_cut ? seen.group_bytes : 0;
-        shard_core_durable(&harness.core, block->raw_bytes);
+        core_dispatch_durable(&harness.core, block->raw_bytes);
         raw_block_unref(block);
     }
     cr_assert_eq(seen.group_bytes, 0, "the last block ends its group");

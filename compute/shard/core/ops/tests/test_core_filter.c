@@ -4,8 +4,9 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/ops/core_judge.h"
-#include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/classic/core_read.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define TOPIC        7
@@ -197,7 +198,7 @@ static uint32_t calls_for_last(uint8_t order, uint64_t attempt_id, uint32_t atte
     shard_core_time(&h.core, h.now_ms);
     core_receive_init(&work, &op, &h.mem);
     for (; status == STATUS_AGAIN && count < 1000; count++) {
-        status = core_receive(&h.core, &work);
+        status = core_dispatch_receive(&h.core, &work);
         cr_assert_gt(work.judge.budget + work.judge.quick_budget, -CORE_JUDGE_BUDGET / 4);
         cr_assert(op.head.wait.is_resting || !work.is_paused || status == STATUS_OK);
     }
@@ -246,7 +247,7 @@ Test(core_filter, a_slow_receive_ends_empty_and_the_next_one_goes_on)
         core_receive_init(&work, &op, &h.mem);
         do {
             shard_core_time(&h.core, h.now_ms += CORE_JUDGE_RECEIVE_MS);
-            status = core_receive(&h.core, &work);
+            status = core_dispatch_receive(&h.core, &work);
         } while (status == STATUS_AGAIN);
         core_receive_deinit(&work);
     }

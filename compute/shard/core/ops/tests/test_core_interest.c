@@ -3,6 +3,8 @@
  * receive and the add. */
 #include <criterion/criterion.h>
 
+#include "compute/shard/core/ops/core_loss.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define TOPIC 7
@@ -97,14 +99,14 @@ Test(core_interest, expiry_wakes_and_says_when)
     struct shard_interest one = interest(1, NULL), two = interest(1, NULL);
 
     harness_init(&harness, &limits);
-    cr_expect_eq(shard_core_wake_at_ms(&harness.core), UINT64_MAX);
+    cr_expect_eq(core_dispatch_wake_at_ms(&harness.core), UINT64_MAX);
     (void)harness_send(&harness, TOPIC, 0, "m", NULL);
     catch_up(&harness, 1, 500);
-    cr_expect_eq(shard_core_wake_at_ms(&harness.core), UINT64_MAX, "nobody waits");
+    cr_expect_eq(core_dispatch_wake_at_ms(&harness.core), UINT64_MAX, "nobody waits");
     core_interest_add(&harness.core, &one);
     core_interest_add(&harness.core, &two);
     cr_expect_eq(firing(&harness, out), 0);
-    cr_expect_eq(shard_core_wake_at_ms(&harness.core), harness.now_ms + 500);
+    cr_expect_eq(core_dispatch_wake_at_ms(&harness.core), harness.now_ms + 500);
     harness.now_ms += 499;
     shard_core_time(&harness.core, harness.now_ms);
     core_interest_on_time(&harness.core);
@@ -194,7 +196,7 @@ Test(core_interest, a_trim_below_the_limit_wakes)
     core_interest_add(&harness.core, &one);
     core_interest_add(&harness.core, &two);
     cr_assert_eq(firing(&harness, out), 0);
-    shard_core_trim(&harness.core, 20);
+    core_loss_trim(&harness.core, 20);
     cr_expect_eq(firing(&harness, out), 2, "two places");
     harness_deinit(&harness);
 }
@@ -222,12 +224,13 @@ Test(core_interest, each_expiry_is_announced)
     shard_core_time(&harness.core, harness.now_ms);
     core_interest_on_time(&harness.core);
     cr_assert_eq(firing(&harness, out), 2, "one poll for each of the two");
-    cr_expect_eq(shard_core_wake_at_ms(&harness.core), harness.now_ms + 100, "no busy loop");
+    cr_expect_eq(core_dispatch_wake_at_ms(&harness.core), harness.now_ms + 100, "no busy loop");
     core_interest_on_time(&harness.core);
     cr_expect_eq(firing(&harness, out), 0, "once");
     harness.core.pending_bytes += 200000;
     core_receive_init(&work, &op, &harness.mem);
-    cr_assert_eq(core_receive(&harness.core, &work), STATUS_OVERLOAD); /* its hint is used up */
+    cr_assert_eq(
+        core_dispatch_receive(&harness.core, &work), STATUS_OVERLOAD); /* its hint is used up */
     core_receive_deinit(&work);
     harness.now_ms += 100;
     shard_core_time(&harness.core, harness.now_ms);
@@ -237,12 +240,12 @@ Test(core_interest, each_expiry_is_announced)
     core_interest_add(&harness.core, &one);
     cr_assert_eq(firing(&harness, out), 1, "it is there");
     op.invisible_ms = 1;
-    cr_assert_eq(shard_core_wake_at_ms(&harness.core), UINT64_MAX);
-    shard_core_durable(&harness.core, 200000);
+    cr_assert_eq(core_dispatch_wake_at_ms(&harness.core), UINT64_MAX);
+    core_dispatch_durable(&harness.core, 200000);
     catch_up(&harness, 1, 100);
     core_interest_add(&harness.core, &two);
     cr_expect_eq(firing(&harness, out), 0, "all of them are hidden");
-    cr_expect_eq(shard_core_wake_at_ms(&harness.core), harness.now_ms + 100);
+    cr_expect_eq(core_dispatch_wake_at_ms(&harness.core), harness.now_ms + 100);
     core_interest_remove(&harness.core, &two);
     harness_deinit(&harness);
 }
@@ -265,11 +268,11 @@ Test(core_interest, who_was_refused_does_not_use_up_the_hints_of_others)
     cr_assert_eq(firing(&harness, out), 1);
     harness.core.pending_bytes += 200000;
     core_receive_init(&work, &op, &harness.mem);
-    cr_assert_eq(core_receive(&harness.core, &work), STATUS_OVERLOAD);
+    cr_assert_eq(core_dispatch_receive(&harness.core, &work), STATUS_OVERLOAD);
     core_receive_deinit(&work);
-    shard_core_durable(&harness.core, 10);
+    core_dispatch_durable(&harness.core, 10);
     cr_expect_eq(firing(&harness, out), 0, "it would be refused again");
-    shard_core_durable(&harness.core, 199990);
+    core_dispatch_durable(&harness.core, 199990);
     cr_expect_eq(firing(&harness, out), 1);
     cr_expect_eq(out[0], &two);
     core_interest_add(&harness.core, &one);

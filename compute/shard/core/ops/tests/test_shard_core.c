@@ -3,6 +3,7 @@
  * none.  */
 #include <criterion/criterion.h>
 
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define TOPIC      7
@@ -20,7 +21,7 @@ static void send_large(struct harness *harness)
 /* Whole checkpoint; how many bytes its parts have. */
 static uint64_t write_checkpoint(struct harness *harness)
 {
-    while (!shard_core_checkpoint_step(&harness->core))
+    while (!core_dispatch_checkpoint_step(&harness->core))
         harness_flush(harness);
     harness_flush(harness);
     harness->checkpoint = 1 + harness->core.checkpoint_begin;
@@ -43,7 +44,7 @@ Test(shard_core, a_checkpoint_is_due_by_the_log_of_all_owners)
     cr_expect_eq(written, 10);
     harness_take_over(&harness);
     cr_expect(shard_core_wants_checkpoint(&harness.core), "and the next owner writes it");
-    cr_assert(!shard_core_checkpoint_step(&harness.core)); /* BEGIN, and this one is gone */
+    cr_assert(!core_dispatch_checkpoint_step(&harness.core)); /* BEGIN, and this one is gone */
     harness_flush(&harness);
     harness_take_over(&harness);
     cr_expect(shard_core_wants_checkpoint(&harness.core), "what is not complete does not count");
@@ -154,12 +155,12 @@ Test(shard_core, small_records_have_fixture_when_sends_have_none)
     harness.core.pending_bytes += 10000;
     cr_expect_eq(core_send(&harness.core, &send), STATUS_OVERLOAD);
     core_receive_init(&work, &op, &harness.mem);
-    cr_expect_eq(core_receive(&harness.core, &work), STATUS_OK);
+    cr_expect_eq(core_dispatch_receive(&harness.core, &work), STATUS_OK);
     core_receive_deinit(&work);
     cr_expect_eq(harness_ack(&harness, 1, TOPIC, 0, 0, 1), STATUS_OK);
     harness.core.pending_bytes += 2500;
     core_receive_init(&work, &op, &harness.mem);
-    cr_expect_eq(core_receive(&harness.core, &work), STATUS_OVERLOAD);
+    cr_expect_eq(core_dispatch_receive(&harness.core, &work), STATUS_OVERLOAD);
     core_receive_deinit(&work);
     cr_expect_eq(harness_ack(&harness, 1, TOPIC, 0, 0, 1), STATUS_OVERLOAD);
     harness.core.pending_bytes -= 12500;
@@ -190,7 +191,7 @@ Test(shard_core, a_log_that_is_ahead_goes_on)
         cr_assert(went_ms <= passed_ms && went_ms >= passed_ms * 94 / 100, "%llu of %llu",
             (unsigned long long)went_ms, (unsigned long long)passed_ms);
     }
-    cr_assert_not(shard_core_set_back(&harness.core), "not in this format");
+    cr_assert_not(core_dispatch_set_back(&harness.core), "not in this format");
     shard_core_time(&harness.core, harness.now_ms + 30 * hour_ms);
     cr_assert_eq(harness.core.now_ms, harness.now_ms + 30 * hour_ms, "caught up with");
     harness_deinit(&harness);

@@ -3,6 +3,7 @@
  * test_core_model.c.) */
 #include <criterion/criterion.h>
 
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 static void grow(struct harness *harness, uint64_t topics, uint32_t messages)
@@ -36,7 +37,7 @@ Test(checkpoint, several_parts_with_records_between_them)
     for (uint64_t topic = 1; topic <= 3000; topic++)
         receive_some(&harness, 1 + topic % 3, topic);
     do {
-        is_end = shard_core_checkpoint_step(&harness.core);
+        is_end = core_dispatch_checkpoint_step(&harness.core);
         receive_some(&harness, 2, 1 + 700 * steps);   /* an old group, loaded or not */
         receive_some(&harness, 9, 3000 - 50 * steps); /* a new one */
         (void)harness_send(&harness, 1 + 900 * steps, 0, "between", NULL);
@@ -68,7 +69,7 @@ Test(checkpoint, an_unfinished_one_leaves_the_state_loading)
     grow(&harness, 10, 4);
     harness_flush(&harness);
     uint64_t from = harness.block_count;
-    cr_assert(!shard_core_checkpoint_step(&harness.core)); /* BEGIN alone */
+    cr_assert(!core_dispatch_checkpoint_step(&harness.core)); /* BEGIN alone */
     grow(&harness, 10, 4);
     harness_flush(&harness);
     shard_state_init(&state, &harness.mem, true);
@@ -292,7 +293,7 @@ Test(checkpoint, what_is_forgotten_between_its_parts)
                 cr_expect_eq(harness_send(&harness, 8, 0, "late", NULL), 0);
                 receive_some(&harness, 2, 7);
             }
-            is_whole = shard_core_checkpoint_step(&harness.core);
+            is_whole = core_dispatch_checkpoint_step(&harness.core);
             harness_flush(&harness);
         }
         uint64_t hash = shard_state_hash(&harness.core.state);

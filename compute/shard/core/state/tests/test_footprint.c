@@ -1,11 +1,13 @@
 /* Goal: the bytes of a deleted topic or group are known, fall with trims, and are the same for a
  * later owner; data from before format 13 is estimated. Method: a shard core with its log in
  * memory, and the table by itself. */
-#include "compute/shard/core/state/footprint.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/retention/hold.h"
+#include "compute/shard/core/state/usage/footprint.h"
 
 #include <criterion/criterion.h>
 
-#include "compute/shard/core/ops/core_footprint.h"
+#include "compute/shard/core/state/usage/footprint_fold.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 #define JUNK       7u
@@ -42,7 +44,7 @@ static void send_blocks(uint64_t topic, uint32_t count, uint32_t size_bytes)
 
 static void checkpoint(void)
 {
-    while (!shard_core_checkpoint_step(&h.core))
+    while (!core_dispatch_checkpoint_step(&h.core))
         continue;
     h.checkpoint = 1 + h.core.checkpoint_begin;
     harness_flush(&h);
@@ -89,7 +91,7 @@ Test(footprint, a_deleted_topic_is_known_to_later_owners_and_goes_with_trims)
     checkpoint();
     take_over();
     cr_expect_eq(deleted_bytes(), size_bytes, "from the checkpoint");
-    cr_expect_eq(core_footprint_needed(&h.core.state), 4);
+    cr_expect_eq(hold_needed(&h.core.state), 4);
     shard_core_trim(&h.core, 375);
     expect_about(deleted_bytes(), 100 * JUNK_BYTES);
     shard_core_trim(&h.core, 500);
@@ -130,7 +132,7 @@ static void count(enum record_type type, struct topic_id topic, uint64_t group, 
         .message.topic = type == RECORD_MOVE ? topic_dead((struct group_id){ group }) : topic,
         .move = { .group = { group }, .topic = topic } };
 
-    core_footprint_count(&h.core.state, &record, size_bytes, 0);
+    footprint_fold_count(&h.core.state, &record, size_bytes, 0);
 }
 
 Test(footprint, waiting_messages_and_dead_letters_go_with_their_topic_or_group)

@@ -2,7 +2,8 @@
  * the same meter; a cut is durable and ends with the hour. Method: a core and its log. */
 #include <criterion/criterion.h>
 
-#include "compute/shard/core/ops/core_read.h"
+#include "compute/shard/core/classic/core_read.h"
+#include "compute/shard/core/core_dispatch.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
 static struct harness harness;
@@ -132,7 +133,7 @@ Test(meter, nothing_before_the_format)
     format = BILL_FORMAT - 1;
     send(1, META_TOPIC_NORMAL);
     receive(1, 0);
-    while (!shard_core_checkpoint_step(&harness.core))
+    while (!core_dispatch_checkpoint_step(&harness.core))
         continue;
     harness_flush(&harness);
     for (uint64_t i = 0; i < harness.block_count; i++) {
@@ -154,7 +155,7 @@ Test(meter, rules_change_within_a_block_and_a_checkpoint_begins_in_it)
     send(100, META_TOPIC_NORMAL);
     shard_core_rules(&harness.core, (struct record_rules){ 16, 5 });
     send(100, META_TOPIC_NORMAL);
-    while (!shard_core_checkpoint_step(&harness.core))
+    while (!core_dispatch_checkpoint_step(&harness.core))
         continue;
     send(100, META_TOPIC_NORMAL);
     harness_flush(&harness);
@@ -197,7 +198,7 @@ Test(meter, cuts)
     cr_assert(cut.sent == 7 && cut.peak_from == 3 && peak == 1, "old seconds go, their units stay");
     harness.now_ms = HARNESS_START_MS;
     pass_ms(0);
-    cr_assert(shard_core_set_back(&harness.core));
+    cr_assert(core_dispatch_set_back(&harness.core));
     send(8192, META_TOPIC_NORMAL);
     cut = cut_at(0, second + 1, 5, &peak);
     cr_assert(cut.position == 5 && cut.sent == 9 && peak == 2, "time was set back");

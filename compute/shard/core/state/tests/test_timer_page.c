@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "base/prng.h"
-#include "compute/shard/core/state/timer_page.h"
+#include "compute/shard/core/state/timers/timer_page.h"
 
 #define POSITIONS 2000u
 

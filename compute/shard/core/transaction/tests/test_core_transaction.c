@@ -5,7 +5,8 @@
 
 #include "base/prng.h"
 #include "base/text.h"
-#include "compute/shard/core/admin/core_tally.h"
+#include "compute/shard/core/core_dispatch.h"
+#include "compute/shard/core/ops/core_tally.h"
 #include "compute/shard/core/transaction/core_transaction.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
@@ -425,7 +426,7 @@ Test(core_transaction, many_change_amid_a_checkpoint_in_slices)
     }
     cr_assert_eq(try_half(TOPIC, "one more", 0, &ids[count]), STATUS_IN_USE);
     h.core.limits.transaction_open_max = 200000;
-    while (!shard_core_checkpoint_step(&h.core)) {
+    while (!core_dispatch_checkpoint_step(&h.core)) {
         for (int i = 0; i < 5; i++, count++) {
             (void)end(ids[1 + prng_below(&prng, i == 0 ? parked_count : count - 1)], false);
             (void)text_format(name, sizeof(name), "m%u", count);
@@ -447,7 +448,7 @@ Test(core_transaction, the_last_parked_one_ends_behind_the_head_of_its_queue)
 
     park_all();
     const struct transaction_id b = half("b");
-    for (int step = 0; !shard_core_checkpoint_step(&h.core); step++) {
+    for (int step = 0; !core_dispatch_checkpoint_step(&h.core); step++) {
         if (step == 1)
             cr_assert_eq(end(a, false), STATUS_OK);
     }
@@ -467,7 +468,7 @@ Test(core_transaction, a_message_names_its_first_check_and_time_is_set_back)
     cr_assert_eq(try_half(TOPIC, "a", 500, &id), STATUS_OK);
     h.now_ms -= 600000;
     shard_core_time(&h.core, h.now_ms);
-    cr_assert(shard_core_set_back(&h.core));
+    cr_assert(core_dispatch_set_back(&h.core));
     h.now_ms += 499;
     cr_assert_eq(fetch(&check), STATUS_IN_USE);
     h.now_ms += 1;
@@ -528,7 +529,7 @@ Test(core_transaction, ends_amid_a_checkpoint)
         ids[i] = half(name);
     cr_assert_eq(try_half(TOPIC + 1, "other", 0, &other), STATUS_OK);
     cr_assert_eq(end(ids[0], true), STATUS_OK);
-    for (int i = 1; !shard_core_checkpoint_step(&h.core); i++) {
+    for (int i = 1; !core_dispatch_checkpoint_step(&h.core); i++) {
         cr_assert_eq(end(ids[i], i != 2), STATUS_OK);
         name[0]++;
         (void)half(name);
@@ -597,12 +598,13 @@ Test(core_transaction, blocks_that_cannot_be_read_hold_up_no_check)
     h.now_ms += 6000;
     shard_core_time(&h.core, h.now_ms);
     core_ask_init(&work, &op, &h.mem);
-    for (unsigned loads = 0; (status = core_ask(&h.core, &work)) == STATUS_AGAIN; loads++) {
+    for (unsigned loads = 0; (status = core_dispatch_ask(&h.core, &work)) == STATUS_AGAIN;
+        loads++) {
         cr_assert_lt(loads, 4, "each block once");
         if (op.head.wait.load_position == h.block_count - 1)
             harness_load(&h, op.head.wait.load_position);
         else
-            core_receive_unreadable(&h.core, op.head.wait.load_position, STATUS_CORRUPT);
+            shard_core_mark_unreadable(&h.core, op.head.wait.load_position, STATUS_CORRUPT);
     }
     cr_assert_eq(status, STATUS_OK);
     cr_assert_eq(transaction_check_decode(&(struct reader){ op.answer }, &check), STATUS_OK);
@@ -743,7 +745,7 @@ Test(core_transaction, the_sender_is_known_behind_a_checkpoint)
     cr_assert_eq(end(half("a"), false), STATUS_OK);
     (void)half("a"); /* a repetition, whose client field is not the sender's plain number */
     harness_flush(&h);
-    while (!shard_core_checkpoint_step(&h.core))
+    while (!core_dispatch_checkpoint_step(&h.core))
         continue;
     h.checkpoint = 1 + h.core.checkpoint_begin;
     take_over();
