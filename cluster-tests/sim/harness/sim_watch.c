@@ -205,6 +205,17 @@ static void look_at_leader(struct sim_watch *watch)
     }
 }
 
+/* Stale metadata accepts no change until an operator recovers it. */
+static bool is_metadata_stale(const struct sim_world *world)
+{
+    for (const struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
+        if (node->role == SIM_META && is_up(node) &&
+            (node->voter->witnesses.alarm_count > 0 || node->voter->witnesses.stale != 0))
+            return true;
+    }
+    return false;
+}
+
 /* A segment is rolled away from replicas that are gone as long as others can take the next one,
  * however many of its set are gone. */
 static void look_at_roll(struct sim_watch *watch, uint32_t shard, bool is_rolling)
@@ -235,7 +246,7 @@ static void look(void *context)
         sim_scrub_count(&world->nodes[i]);
     uint32_t voters = count_down(world, SIM_META), storages = count_down(world, SIM_STORAGE);
     bool is_quiet = sim_nemesis_is_calm(watch->nemesis);
-    bool can_roll = is_quiet &&
+    bool can_roll = is_quiet && !is_metadata_stale(world) &&
                     2 * voters < (world->options.voters != 0 ? 1 : world->options.meta) &&
                     storages + world->options.quorum <= world->options.storage;
     if (!is_quiet || voters + storages + count_down(world, SIM_COMPUTE) > 0 ||
