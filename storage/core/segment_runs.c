@@ -135,6 +135,24 @@ void segment_runs_put(struct mem *mem, struct segment_runs *runs, const struct s
     mem_free(mem, parts);
 }
 
+void segment_runs_join(struct segment_runs *runs, uint32_t at, uint32_t end, uint32_t rows_at)
+{
+    struct segment_run *run = &runs->items[at];
+
+    ASSERT(at < end && end <= runs->count);
+    for (const struct segment_run *next = run + 1; next < runs->items + end; next++) {
+        ASSERT(next->volume == run->volume);
+        ASSERT(next->first == segment_run_end(run));
+        run->count += next->count;
+        run->bytes += next->bytes;
+        run->chain = next->chain;
+    }
+    run->rows_at = rows_at;
+    if (end > at + 1)
+        memmove(run + 1, runs->items + end, (runs->count - end) * sizeof(*run));
+    runs->count -= end - at - 1;
+}
+
 void segment_runs_cut(struct segment_runs *runs, uint64_t length)
 {
     while (runs->count > 0) {

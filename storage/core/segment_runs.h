@@ -40,6 +40,9 @@ const struct segment_run *segment_runs_find(const struct segment_runs *runs, uin
 /* Takes the place of what earlier volumes, or the same one before, have of these blocks. With
  * volume NULL they lie nowhere from here on. */
 void segment_runs_put(struct mem *mem, struct segment_runs *runs, const struct segment_run *run);
+/* Makes one run of those from `at` to before `end`, whose rows are now at `rows_at`.
+ * Precondition: each continues the one before it, in the same volume. */
+void segment_runs_join(struct segment_runs *runs, uint32_t at, uint32_t end, uint32_t rows_at);
 /* Only what lies below `length` stays. */
 void segment_runs_cut(struct segment_runs *runs, uint64_t length);
 /* Runs that lie below `first` as a whole are let go: a part of one frees nothing. */

@@ -27,8 +27,6 @@ static void item_finish(struct journal *journal, struct journal_item *item, enum
         ASSERT(item->segment->pending_count > 0);
         item->segment->pending_count--;
     }
-    if (journal->moving == item)
-        journal->moving = NULL;
     journal->queue_bytes -= item->blocks.size_bytes + JOURNAL_SMALL_ENTRY_BYTES;
     item->status = status;
     item->done(item);
@@ -254,6 +252,25 @@ static void journal_switch(struct journal *journal)
     journal->stats.volumes_switched++;
 }
 
+static void journal_settle_moves(struct journal *journal)
+{
+    const struct journal_item *item;
+    uint64_t fresh_bytes = journal->commit_bytes;
+    bool has_other = journal->placement_count > 0;
+
+    DL_FOREACH(journal->inflight, item)
+    {
+        has_other |= item->type != JOURNAL_ITEM_MOVE;
+        if (item->type != JOURNAL_ITEM_MOVE || item->position == 0)
+            continue;
+        segment_table_move(journal->table, item->segment, journal->current, item->position,
+            item->first, item->blocks, JOURNAL_APPEND_BYTES);
+        journal->stats.moved_bytes += item->blocks.size_bytes;
+        fresh_bytes -= item->blocks.size_bytes + (uint64_t)item->count * JOURNAL_APPEND_BYTES;
+    }
+    journal->stats.fresh_bytes += has_other ? fresh_bytes : 0;
+}
+
 static void journal_settle_commit(struct journal *journal)
 {
     for (uint32_t i = 0; i < journal->placement_count; i++) {
@@ -270,15 +287,7 @@ static void journal_settle_commit(struct journal *journal)
         segment_settle_seal(placed->segment); /* the last that was missing */
         segment_invariants(placed->segment);
     }
-    if (journal->moving != NULL && journal->moving->position != 0) {
-        const struct journal_item *item = journal->moving;
-
-        segment_table_move(journal->table, item->segment, journal->current, item->position,
-            item->first, item->blocks, JOURNAL_APPEND_BYTES);
-        journal->run_count += JOURNAL_MOVE_RUNS;
-        journal->stats.moved_bytes += item->blocks.size_bytes;
-        journal->moving = NULL;
-    }
+    journal_settle_moves(journal);
     journal->run_count += journal->placement_count;
     journal->placement_count = 0;
     if (journal->is_writing_footer) {
@@ -486,8 +495,10 @@ static void journal_step(struct journal *journal)
         if (!journal_roll(journal))
             break;
     }
+    /* A volume that is about to be free makes a better spare than a new file, which needs zeroes. */
     if (journal->is_started && !journal->is_failed &&
-        journal->position >= volumes_prepare_at_bytes(journal->current) &&
+        journal->position >=
+            volumes_prepare_at_bytes(journal->current) * (journal->expects_free ? 3 : 1) &&
         (journal->volumes->status != STATUS_FULL || volumes_free_one(journal->volumes) != NULL))
         journal_prepare(journal, false);
     journal_finish_close(journal);
@@ -515,10 +526,6 @@ void journal_submit(struct journal *journal, struct journal_item *item)
     item->written_count = 0;
     item->written_bytes = 0;
     item->position = 0;
-    if (item->type == JOURNAL_ITEM_MOVE) {
-        ASSERT(journal->moving == NULL);
-        journal->moving = item;
-    }
     item->status = STATUS_OK;
     if (item->segment != NULL)
         item->segment->pending_count++;

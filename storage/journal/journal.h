@@ -33,7 +33,7 @@ enum journal_item_type {
     JOURNAL_ITEM_SET,
     JOURNAL_ITEM_LOCATOR,
     JOURNAL_ITEM_SKIP, /* up to `first` */
-    JOURNAL_ITEM_MOVE, /* durable blocks once more, out of an old volume; one at a time */
+    JOURNAL_ITEM_MOVE, /* durable blocks once more, out of an old volume */
     JOURNAL_ITEM_WAIT, /* done when everything before it is durable */
 };
 
@@ -60,6 +60,7 @@ struct journal_item {
 struct journal_stats {
     uint64_t commits, commit_bytes, blocks, block_bytes;
     uint64_t volumes_switched, moved_bytes;
+    uint64_t fresh_bytes; /* of the commits, without what moves have caused */
     struct metric_histogram commit_ns;
 };
 
@@ -96,10 +97,11 @@ struct journal {
     uint64_t queue_bytes;
     struct journal_item *items;    /* waiting */
     struct journal_item *inflight; /* in the commit that is being written */
-    struct journal_item *moving;   /* the MOVE among them */
     uint8_t *buffer;
     uint64_t buffer_bytes, commit_bytes;
     uint32_t entry_count; /* of the commit in the buffer */
+    uint32_t move_count;  /* the same */
+    bool expects_free;    /* in, at any time: compaction is about to free a volume */
     uint64_t write_at_ns, write_bytes;
     uint64_t slow_at_ns;      /* when a write ended that took JOURNAL_SLOW_NS; 0: none did */
     uint64_t keep_back_at_ns; /* not before */

@@ -36,7 +36,7 @@ static void journal_reserve(struct journal *journal, uint64_t size_bytes)
 /* A commit begins. */
 static struct writer journal_body(struct journal *journal)
 {
-    journal->entry_count = 0;
+    journal->entry_count = journal->move_count = 0;
     return writer_make(journal->buffer + JOURNAL_COMMIT_HEADER_BYTES,
         journal->buffer_bytes - JOURNAL_COMMIT_HEADER_BYTES);
 }
@@ -202,8 +202,6 @@ static uint32_t chunk_count(const struct journal *journal, const struct journal_
     uint32_t count = 0;
     uint64_t size_bytes = 0;
     uint64_t fixed = body_bytes + JOURNAL_APPEND_BYTES + 3 * JOURNAL_SMALL_ENTRY_BYTES;
-    uint32_t placements =
-        journal->placement_count + (journal->moving != NULL ? JOURNAL_MOVE_RUNS : 0);
 
     if (journal->is_control_only && !(item->is_copy && journal_space_takes_copies(journal)))
         return 0; /* else it would not be empty when it is needed again */
@@ -214,7 +212,7 @@ static uint32_t chunk_count(const struct journal *journal, const struct journal_
 
         if ((count > 0 || !is_first) && fixed + next > COMMIT_BYTES_TARGET)
             break;
-        if (!journal_fits(journal, fixed + next, placements + 1, count + 1, true))
+        if (!journal_fits(journal, fixed + next, journal->placement_count + 1, count + 1, true))
             break;
         size_bytes = next;
         count++;
@@ -297,6 +295,8 @@ static void encode_move(struct journal *journal, struct writer *out, struct jour
         encode_entry(journal, out, &entry);
     }
     journal->block_count += item->count;
+    journal->run_count += JOURNAL_MOVE_RUNS;
+    journal->move_count++;
 }
 
 static void encode_small(struct journal *journal, struct writer *out, struct journal_item *item)
@@ -381,8 +381,9 @@ static bool journal_take(
     if (item->type == JOURNAL_ITEM_APPEND && item->count > 0)
         return encode_append(journal, out, item, is_first);
     bool is_move = item->type == JOURNAL_ITEM_MOVE;
+    /* A volume counts the blocks of a move only when its commit is durable. */
     if (is_move && journal->is_control_only &&
-        (journal_space_has_next(journal) ||
+        (journal_space_has_next(journal) || journal->move_count > 0 ||
             !journal_space_takes_moved(journal, item->blocks.size_bytes)))
         return false; /* as an append: see chunk_count() */
     uint64_t body_bytes =
@@ -405,8 +406,8 @@ bool journal_write_commit(struct journal *journal)
     uint64_t bytes = COMMIT_BYTES_TARGET;
 
     ASSERT(journal->placement_count == 0);
-    if (journal->moving != NULL)
-        bytes += move_bytes(journal->moving);
+    if (journal->items != NULL && journal->items->type == JOURNAL_ITEM_MOVE)
+        bytes += move_bytes(journal->items);
     if (journal->items != NULL && journal->items->type == JOURNAL_ITEM_APPEND &&
         journal->items->count > 0) {
         item = journal->items;
@@ -440,6 +441,28 @@ bool journal_write_commit(struct journal *journal)
     return true;
 }
 
+/* Writes a run together with those that continue it in the same volume. Moved blocks come in many
+ * pieces, and each run would cost memory until its retention ends. */
+static void encode_run(
+    struct journal *journal, struct writer *out, struct segment *segment, uint32_t at)
+{
+    struct segment_run *runs = segment->runs.items;
+    uint32_t end = at + 1;
+
+    while (end < segment->runs.count && runs[end].volume == journal->current &&
+           runs[end].first == segment_run_end(&runs[end - 1]))
+        end++;
+    uint32_t count = (uint32_t)(segment_run_end(&runs[end - 1]) - runs[at].first);
+    journal_rows_run_encode(out, &(struct journal_run){ segment->id, runs[at].first, count });
+    uint32_t rows_at = (uint32_t)(JOURNAL_COMMIT_HEADER_BYTES + out->used_bytes);
+    for (uint32_t i = at; i < end; i++) {
+        uint32_t from = runs[BUG(journal->env, joined_rows_repeated) ? at : i].rows_at;
+
+        writer_copy(out, journal->current->rows + from, (size_t)runs[i].count * VOLUME_ROW_BYTES);
+    }
+    segment_runs_join(&segment->runs, at, end, rows_at);
+}
+
 /* The runs of the footer: their rows are found there from now on. */
 static uint32_t encode_runs(struct journal *journal, struct writer *out)
 {
@@ -447,18 +470,16 @@ static uint32_t encode_runs(struct journal *journal, struct writer *out)
 
     for (struct segment *segment = journal->table->segments; segment != NULL;
          segment = (struct segment *)segment->hh.next) {
-        for (uint32_t i = 0; i < segment->runs.count; i++) {
-            struct segment_run *run = &segment->runs.items[i];
+        uint32_t before = segment->runs.count;
 
-            if (run->volume != journal->current)
+        for (uint32_t i = 0; i < segment->runs.count; i++) {
+            if (segment->runs.items[i].volume != journal->current)
                 continue;
-            const uint8_t *rows = run->volume->rows + run->rows_at;
-            journal_rows_run_encode(
-                out, &(struct journal_run){ segment->id, run->first, run->count });
-            run->rows_at = (uint32_t)(JOURNAL_COMMIT_HEADER_BYTES + out->used_bytes);
-            writer_copy(out, rows, (size_t)run->count * VOLUME_ROW_BYTES);
+            encode_run(journal, out, segment, i);
             count++;
         }
+        if (segment->runs.count < before)
+            segment_table_shrink(journal->table, segment);
     }
     return count;
 }

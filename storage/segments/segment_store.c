@@ -428,7 +428,7 @@ void segment_store_close(struct segment_store *store, segment_store_cb done, voi
     store->done = done;
     store->context = context;
     env_timer_stop(store->env, &store->space_timer);
-    env_timer_stop(store->env, &store->move.timer);
+    segment_store_move_stop(store);
     journal_close(&store->journal, segment_store_on_journal_closed);
 }
 
@@ -490,4 +490,5 @@ void segment_store_metrics(const struct segment_store *store, struct storage_met
                                (segment->made_for == 0 || segment->made_for != segment->set_index);
     }
     out->incoming_segments = segment_store_copy_count(store);
+    segment_store_move_metrics(store, out);
 }

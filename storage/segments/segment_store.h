@@ -265,14 +265,19 @@ enum segment_store_state {
 
 /* See segment_store_move.c. */
 struct segment_store_move {
-    bool is_busy, is_due, is_waiting, is_held;
-    uint64_t budget_bytes, seen_switched;
-    uint64_t round;          /* of volumes filled and segments sealed: what was stuck may move */
-    uint64_t round_since_ns; /* another one comes after minutes */
-    uint64_t still_since_ns; /* no volume was filled since then */
-    bool is_still;           /* for volume_idle_ms */
-    struct volume *victim;
-    struct segment_id segment; /* where to go on */
+    bool is_due, is_waiting, is_held;
+    bool is_batch;             /* the victim is one of a batch */
+    uint64_t batch_generation; /* of the volume that a batch fills */
+    uint64_t budget_bytes, seen_fresh_bytes, seen_moved_bytes, seen_switched;
+    uint64_t still_fresh_bytes; /* the journal's `fresh_bytes` when the node became still */
+    uint64_t appended_ns;       /* when the last append came */
+    struct gather *gather;      /* owned; NULL: the victim is not being read in one pass */
+    uint64_t round;             /* of volumes filled and segments sealed: what was stuck may move */
+    uint64_t round_since_ns;    /* another one comes after minutes */
+    uint64_t still_since_ns;    /* no volume was filled since then */
+    bool is_still;              /* for volume_idle_ms */
+    struct volume *victim;      /* pinned; NULL: nothing moves */
+    struct segment_id segment;  /* where to go on */
     struct segment_store_read read;
     struct journal_item item;
     uint8_t *blocks; /* of `item` */

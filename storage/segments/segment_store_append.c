@@ -147,5 +147,5 @@ void segment_store_append(struct segment_store *store, struct segment_store_appe
         journal_submit(&store->journal, &own->item);
     }
     env_defer(store->env, &op->req, append_on_deferred);
-    segment_store_move_begin(store);
+    segment_store_move_on_append(store);
 }

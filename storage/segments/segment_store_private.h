@@ -62,5 +62,9 @@ bool segment_store_read_is_block(const struct segment *segment, uint64_t index,
 uint32_t segment_store_copy_count(const struct segment_store *store);
 /* Cheap if nothing is to be done: a volume was written or something was trimmed since. */
 void segment_store_move_begin(struct segment_store *store);
+/* Call it after an append was queued. Copies that are ready then share its commit. */
+void segment_store_move_on_append(struct segment_store *store);
+void segment_store_move_stop(struct segment_store *store);
+void segment_store_move_metrics(const struct segment_store *store, struct storage_metrics *out);
 /* From here on it serves: what was found is marked. */
 void segment_store_unverified_begin(struct segment_store *store);

@@ -284,7 +284,6 @@ static void repair_on_moved(struct journal_item *item)
     struct segment_store *store = op->store;
     struct segment *segment = segment_table_find(&store->table, op->what.id);
 
-    store->move.is_busy = false;
     if (item->status != STATUS_OK || item->position == 0 || segment == NULL) {
         repair_finish(op, item->status == STATUS_OK ? STATUS_AGAIN : item->status);
         return;
@@ -326,8 +325,6 @@ static void repair_block(
     struct segment_store *store = op->store;
     enum status status = check_chain(store, segment, header);
 
-    if (status == STATUS_OK && (store->move.is_busy || store->journal.moving != NULL))
-        status = STATUS_AGAIN;
     if (status != STATUS_OK) {
         repair_refuse(op, status);
         return;
@@ -337,7 +334,6 @@ static void repair_block(
     op->damaged_generation = has_place ? place.volume->generation : 0;
     if (header->index >= segment->tail_first) /* only blocks of runs can change their place */
         segment_fold(&store->table, segment);
-    store->move.is_busy = true; /* one at a time in the journal */
     op->item = (struct journal_item){ .type = JOURNAL_ITEM_MOVE,
         .segment = segment,
         .first = header->index,

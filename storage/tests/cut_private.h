@@ -40,6 +40,7 @@ struct cut_run {
     bool has_rot, rot_in_tail, is_unreadable;
     bool may_refuse; /* the head of a volume that perhaps no other names */
     bool was_closed; /* in order, before the power went */
+    bool is_journal_failed;
 };
 
 void cut_fail(struct cut_run *run, const char *format, ...) PRINTF_LIKE(2, 3);

@@ -40,10 +40,11 @@ bool cut_chance(struct cut_run *run, uint32_t in_thousand)
 
 /* ---- running --------------------------------------------------------------------------------- */
 
-static void on_store(UNUSED struct segment_store *store, enum status status, void *context)
+static void on_store(struct segment_store *store, enum status status, void *context)
 {
     struct cut_run *run = (struct cut_run *)context;
 
+    run->is_journal_failed = store->journal.is_failed; /* also by a write that a close waits for */
     run->is_done = true;
     run->status = status;
 }
@@ -235,11 +236,8 @@ static void work(struct cut_run *run)
     }
     env_sim_crash_at_disk_op(run->node, 0);
     env_sim_disk_fail(run->node, 0);
-    if (env_sim_node_is_up(run->node) && !cut_has_failed(run) && cut_chance(run, 500)) {
-        bool is_failed = run->store->journal.is_failed;
-
-        run->was_closed = close_store(run) && !is_failed;
-    }
+    if (env_sim_node_is_up(run->node) && !cut_has_failed(run) && cut_chance(run, 500))
+        run->was_closed = close_store(run) && !run->is_journal_failed;
     env_sim_disk_limit(run->node, 0);
 }
 

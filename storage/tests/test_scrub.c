@@ -197,6 +197,7 @@ Test(scrub, checks_each_block_once_wherever_it_was_moved)
     struct story story;
 
     story_open(&story, 5);
+    segment_store_move_hold(story.fixture.store, true); /* rot() needs the blocks in place */
     for (uint64_t number = 1; number <= 3; number++) {
         for (unsigned index = 3 * (unsigned)number; index < BLOCKS; index += 20)
             rot(&story, index % 2, index, false);

@@ -10,7 +10,6 @@
 #define DAY_SECONDS     86400
 #define RECENT_SAMPLES  60u
 #define RETENTION_PARTS 3u
-#define PADDING_MAX     4    /* A storage node reclaims a volume that is three quarters empty. */
 #define SEGMENT_PARTS   8u   /* A segment is open for at most this part of the retention. */
 #define GROWN_SEGMENTS  512u /* From this count on, a shard's new segments have the largest size. */
 #define RECENT_SEGMENTS 64u
@@ -321,7 +320,8 @@ void forecast_add_shard(struct forecast *forecast, const struct meta_shard *shar
     judge(forecast, alarm, outlook, free_bytes, instance->retention_ms);
 }
 
-/* Returns the bytes of blocks that this free space takes. Small commits are mostly padding. */
+/* Returns the bytes of blocks that this free space takes. Small commits are mostly padding, but
+ * after compaction a volume has at most half as much padding as blocks. */
 static int64_t without_padding(const struct forecast *forecast, int64_t free_bytes)
 {
     int64_t block_rate = forecast->block_rate;
@@ -329,7 +329,7 @@ static int64_t without_padding(const struct forecast *forecast, int64_t free_byt
     if (block_rate <= 0)
         return free_bytes;
     return scale(free_bytes, (uint64_t)block_rate,
-        (uint64_t)clamp(forecast->space_rate, block_rate, PADDING_MAX * block_rate));
+        (uint64_t)clamp(forecast->space_rate, block_rate, block_rate + block_rate / 2));
 }
 
 static bool uploads_keep_up(const struct forecast_disks *disks, int64_t hot_bytes, uint8_t replicas)

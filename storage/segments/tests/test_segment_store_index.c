@@ -89,6 +89,7 @@ Test(segment_store_index, a_rotten_footer_costs_no_block)
         struct fixture_append other = { .segment = fixture_segment(2, 1, 1), .count = 2 };
 
         open_small(&fixture, 2);
+        segment_store_move_hold(fixture.store, true); /* the volumes are padded */
         for (unsigned i = 0; i < 50; i++) {
             segment_store_fixture_append_some(&fixture, &what, 1);
             segment_store_fixture_append_some(&fixture, &other, 1);

@@ -411,3 +411,121 @@ Test(segment_store_move, reads_that_fail_for_a_moment)
     segment_store_fixture_read_all(&fixture, &quiet, 0, quiet.first);
     segment_store_fixture_free(&fixture);
 }
+
+/* ---- batches --------------------------------------------------------------------------------- */
+
+#define SHARD_COUNT  20u
+#define BATCH_VOLUME MIB(1)
+
+static struct fixture_append shards[SHARD_COUNT];
+
+static void open_padded(struct segment_store_fixture *fixture, uint64_t seed, uint32_t block_bytes)
+{
+    segment_store_fixture_open(fixture, seed);
+    fixture->options.volume_bytes = fixture->options.first_volume_bytes = BATCH_VOLUME;
+    fixture->options.space_interval_ms = 20;
+    for (uint32_t i = 0; i < SHARD_COUNT; i++)
+        shards[i] = (struct fixture_append){ .segment = fixture_segment(1 + i, 1, 1),
+            .count = 1,
+            .block_bytes = block_bytes,
+            .replica_count = 3 };
+    cr_assert(segment_store_fixture_boot(fixture));
+}
+
+/* Each block has a commit, and so a page, of its own. */
+static struct storage_metrics write_padded(struct segment_store_fixture *fixture, uint32_t volumes)
+{
+    struct storage_metrics metrics;
+
+    for (uint32_t i = 0; i < volumes * BATCH_VOLUME / JOURNAL_PAGE_BYTES; i++)
+        segment_store_fixture_append_some(fixture, &shards[i % SHARD_COUNT], 1);
+    segment_store_metrics(fixture->store, &metrics);
+    return metrics;
+}
+
+static void read_shards(struct segment_store_fixture *fixture)
+{
+    for (uint32_t i = 0; i < SHARD_COUNT; i++)
+        segment_store_fixture_read_all(fixture, &shards[i], 0, shards[i].first);
+}
+
+Test(segment_store_move, padded_volumes_settle_with_one_read_and_one_copy)
+{
+    struct segment_store_fixture fixture;
+
+    open_padded(&fixture, 1, 800);
+    const struct storage_metrics m = write_padded(&fixture, 30);
+    cr_expect_geq(m.settled_bytes, 4 * BATCH_VOLUME);
+    cr_expect_geq(m.settled_block_bytes * 100, m.settled_bytes * 78);
+    cr_expect_leq(m.journal_bytes, m.settled_bytes + (16 + VOLUMES_KEPT_BACK) * BATCH_VOLUME);
+    cr_expect_leq(m.compaction_read_bytes, m.compaction_freed_bytes + BATCH_VOLUME);
+    cr_expect_leq(m.compaction_moved_bytes, m.block_bytes);
+    for (const struct segment *segment = fixture.store->table.segments; segment != NULL;
+        segment = (const struct segment *)segment->hh.next) {
+        const struct segment_run *runs = segment->runs.items;
+
+        for (uint32_t i = 1; i < segment->runs.count; i++)
+            cr_expect(runs[i].volume != runs[i - 1].volume || runs[i].volume->state != VOLUME_FULL,
+                "adjacent pieces of a segment in a full volume are one run");
+    }
+    read_shards(&fixture);
+    segment_store_fixture_power_cut(&fixture);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    read_shards(&fixture);
+    segment_store_fixture_free(&fixture);
+}
+
+Test(segment_store_move, dense_volumes_stay)
+{
+    struct segment_store_fixture fixture;
+
+    open_padded(&fixture, 1, 3000);
+    cr_expect_eq(write_padded(&fixture, 30).compaction_read_bytes, 0);
+    segment_store_fixture_free(&fixture);
+}
+
+/* The entries of tiny blocks take much of a volume, which must not make it look sparse. */
+Test(segment_store_move, a_still_node_settles_and_then_rests)
+{
+    struct segment_store_fixture fixture;
+    struct storage_metrics settled, later;
+
+    open_padded(&fixture, 2, 30);
+    fixture.store->options.volume_idle_ms = 1000;
+    (void)write_padded(&fixture, 60);
+    segment_store_fixture_pass(&fixture, 20000);
+    segment_store_metrics(fixture.store, &settled);
+    segment_store_fixture_pass(&fixture, 700000);
+    segment_store_metrics(fixture.store, &later);
+    cr_expect_leq(later.journal_bytes, (9 + VOLUMES_KEPT_BACK) * BATCH_VOLUME);
+    cr_expect_leq(settled.compaction_moved_bytes, 2 * settled.block_bytes);
+    cr_expect_eq(later.compaction_read_bytes, settled.compaction_read_bytes);
+    read_shards(&fixture);
+    segment_store_fixture_free(&fixture);
+}
+
+Test(segment_store_move, a_batch_loses_nothing_to_power_cuts_or_failing_reads)
+{
+    for (uint64_t seed = 1; seed <= 12; seed++) {
+        struct segment_store_fixture fixture;
+        uint32_t i = 0;
+
+        open_padded(&fixture, seed, 1500);
+        while (fixture.store->move.victim == NULL || !fixture.store->move.is_batch) {
+            cr_assert_lt(i, 10000, "no batch began");
+            segment_store_fixture_append_some(&fixture, &shards[i++ % SHARD_COUNT], 1);
+        }
+        if (seed % 3 == 0)
+            segment_store_fixture_fail_some_reads(&fixture, NULL, 1);
+        for (uint32_t end = i + 2 * (uint32_t)seed; i < end; i++)
+            segment_store_fixture_append_some(&fixture, &shards[i % SHARD_COUNT], 1);
+        if (seed % 4 == 0)
+            segment_store_fixture_close(&fixture);
+        else
+            segment_store_fixture_power_cut(&fixture);
+        cr_assert(segment_store_fixture_boot(&fixture));
+        cr_assert_gt(write_padded(&fixture, 8).compaction_freed_bytes, 0, "it goes on");
+        read_shards(&fixture);
+        segment_store_fixture_free(&fixture);
+    }
+}

@@ -27,7 +27,7 @@ static void begin(void)
     model.forecast.mem = &model.mem;
     model.segment_bytes = MIB(100);
     model.disk_bytes = MIB(1000000);
-    model.padding = 1;
+    model.padding = 100; /* the files, in percent of the blocks */
 }
 
 static void end(void)
@@ -46,7 +46,7 @@ static void sample(void)
         .retention_ms = RETENTION * UINT64_C(60000),
         .max_storage_bytes = model.has_own_limit ? model.limit_bytes : 0 };
     const struct bill_tally idle[] = { { 1, 1, model.idle_bytes }, { 1, 2, 0 } };
-    uint64_t free_bytes = model.disk_bytes - model.padding * model.hot_bytes;
+    uint64_t free_bytes = model.disk_bytes - model.padding * model.hot_bytes / 100;
     uint64_t fits_bytes = free_bytes + model.hot_bytes + model.idle_bytes;
 
     cr_assert(forecast_begin(&model.forecast, model.minute * UINT64_C(60000)));
@@ -138,12 +138,20 @@ Test(forecast, warns_of_a_lasting_rise_while_half_of_the_space_is_left)
     cr_expect_eq(model.forecast.alarm_count, 0);
 }
 
-Test(forecast, counts_the_padding_of_commits)
+Test(forecast, counts_the_padding_that_compaction_leaves)
 {
-    model.disk_bytes = MIB(10) * 2 * RETENTION;
-    model.padding = 3;
+    model.disk_bytes = MIB(15) * 48 * HOUR;
+    model.padding = 150;
     run(2 * HOUR, MIB(10));
     expect_alarm(FORECAST_DISKS, 0, 46 * HOUR);
+}
+
+Test(forecast, padding_that_awaits_compaction_raises_no_alarm)
+{
+    model.disk_bytes = MIB(10) * 2 * RETENTION;
+    model.padding = 400;
+    run(2 * HOUR, MIB(10));
+    cr_expect_eq(model.alarmed_minutes, 0);
 }
 
 Test(forecast, names_the_instance_if_its_limit_comes_first)
