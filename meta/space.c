@@ -19,7 +19,7 @@ struct space_node {
     struct uuid uuid;
     uint64_t until_ms;
     uint64_t free_bytes;
-    uint64_t hot_bytes;
+    uint64_t hot_bytes, file_bytes;
     uint8_t *segments; /* SEGMENT groups */
     size_t segments_bytes;
     struct space_node *prev, *next;
@@ -164,6 +164,7 @@ static void node_keep(struct space *space, const struct space_report *report, ui
     node->uuid = report->node;
     node->until_ms = env_now_ms(space->env) + space_interval_ms(count) + SILENT_MS;
     node->free_bytes = report->free_bytes;
+    node->file_bytes = report->file_bytes;
     while (BILL_TAKE(&in, BILL_SEGMENT, segment) == STATUS_OK) {
         node->hot_bytes = rate_add(node->hot_bytes, hot_bytes_of(&segment));
         node->free_bytes = rate_add(node->free_bytes, segment.cached_bytes);
@@ -567,6 +568,13 @@ bool space_of_node(
     *used_bytes = node->hot_bytes;
     *free_bytes = node->free_bytes;
     return true;
+}
+
+uint64_t space_file_bytes(const struct space *space, struct uuid uuid)
+{
+    const struct space_node *node = node_find(space, uuid);
+
+    return node == NULL ? 0 : node->file_bytes;
 }
 
 uint64_t space_segment_bytes(struct space *space, struct segment_id id)

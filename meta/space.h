@@ -33,6 +33,7 @@ bool space_is_known(struct space *space);
 /* By its last report. Blocks that it can drop count as free. False: there is no report. */
 MUST_USE bool space_of_node(
     const struct space *space, struct uuid uuid, uint64_t *used_bytes, uint64_t *free_bytes);
+uint64_t space_file_bytes(const struct space *space, struct uuid uuid);  /* 0: not known */
 uint64_t space_segment_bytes(struct space *space, struct segment_id id); /* 0: not known */
 
 /* The rules. Sizes are of one copy, as in the bill. */

@@ -285,7 +285,8 @@ static void report(struct storage_meta_client *client)
     client->report = (uint8_t *)mem_alloc(client->env->mem, size_bytes);
     struct writer out = writer_make(client->report, size_bytes);
     space_report_encode(&out,
-        &(struct space_report){ client->options.node, free_bytes, bill_buffer_bytes(&segments) });
+        &(struct space_report){ client->options.node, free_bytes, bill_buffer_bytes(&segments),
+ client->options.store->volumes.set.bytes });
     ASSERT(!out.failed);
     bill_buffer_free(&segments);
     client->report_call = (struct meta_client_call){ .method = META_SPACE,

@@ -621,10 +621,12 @@ enum status replicator_on_call(struct replicator *self, struct rpc_request *requ
         .is_settled = !self->is_dirty && !self->pass.is_on && self->backlog_count == 0 &&
                       self->change_count == 0,
         .blocked_count = self->metrics->blocked_count };
-    size_t size_bytes = COPIES_HEAD_BYTES + (size_t)self->plan.node_count * COPIES_NODE_BYTES;
+    size_t size_bytes =
+        COPIES_HEAD_BYTES + (size_t)self->plan.node_count * (COPIES_NODE_BYTES + sizeof(uint64_t));
     uint8_t *bytes = (uint8_t *)mem_alloc(self->env->mem, size_bytes);
     struct writer head = writer_make(bytes, COPIES_HEAD_BYTES);
     struct writer rest = writer_make(bytes + COPIES_HEAD_BYTES, size_bytes - COPIES_HEAD_BYTES);
+    uint64_t file_bytes[LEASE_NODES_MAX];
 
     for (uint32_t i = 0; i < self->plan.node_count; i++) {
         struct copies_node node = { .uuid = self->nodes[i].uuid };
@@ -633,8 +635,10 @@ enum status replicator_on_call(struct replicator *self, struct rpc_request *requ
             !space_of_node(self->space, node.uuid, &node.used_bytes, &node.free_bytes))
             continue;
         copies_node_encode(&rest, &node);
-        copies.node_count++;
+        file_bytes[copies.node_count++] = space_file_bytes(self->space, node.uuid);
     }
+    for (uint32_t i = 0; i < copies.node_count; i++)
+        writer_u64_le(&rest, file_bytes[i]);
     copies_encode_begin(&head, &copies);
     ASSERT(!head.failed);
     ASSERT(!rest.failed);

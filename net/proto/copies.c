@@ -22,7 +22,7 @@ void copies_node_encode(struct writer *out, const struct copies_node *node)
 enum status copies_decode(struct bytes in, struct copies *out)
 {
     struct reader reader = { in };
-    struct copies copies;
+    struct copies copies = { 0 };
     uint8_t flags;
 
     TRY(reader_u8(&reader, &flags));
@@ -32,19 +32,23 @@ enum status copies_decode(struct bytes in, struct copies *out)
         return STATUS_INVALID;
     copies.is_settled = (flags & FLAG_SETTLED) != 0;
     copies.rebalances = (flags & FLAG_REBALANCES) != 0;
-    copies.nodes = bytes_make(reader.rest.base, (size_t)copies.node_count * COPIES_NODE_BYTES);
+    TRY(reader_bytes(&reader, (size_t)copies.node_count * COPIES_NODE_BYTES, &copies.nodes));
+    if (copies.node_count <= reader_left(&reader) / sizeof(uint64_t))
+        copies.files = reader.rest;
     *out = copies;
     return STATUS_OK;
 }
 
 bool copies_node_find(const struct copies *copies, struct uuid uuid, struct copies_node *out)
 {
-    struct reader in = { copies->nodes };
+    struct reader in = { copies->nodes }, files = { copies->files };
     struct copies_node node;
 
     while (reader_copy(&in, node.uuid.bytes, sizeof(node.uuid.bytes)) == STATUS_OK &&
            reader_u64_le(&in, &node.used_bytes) == STATUS_OK &&
            reader_u64_le(&in, &node.free_bytes) == STATUS_OK) {
+        if (reader_u64_le(&files, &node.file_bytes) != STATUS_OK)
+            node.file_bytes = 0;
         if (uuid_equal(node.uuid, uuid)) {
             *out = node;
             return true;

@@ -2,7 +2,8 @@
  * endian; a reader leaves what it does not know at the end.
  *
  *   META_COPIES   empty. Answer: flags u8 (1 settled, 2 rebalances), blocked u64, count u32, and so
- *                 many times: node 16, used bytes u64, free bytes u64. AGAIN: a new leader has not
+ *                 many times: node 16, bytes of blocks u64, free bytes u64. Then follows the size
+ *                 of each node's files u64, which an older leader omits. AGAIN: a new leader has not
  *                 looked at the segments yet */
 #pragma once
 
@@ -19,14 +20,16 @@ struct copies {
     uint64_t blocked_count; /* segments that should move, and no node can take them */
     uint32_t node_count;    /* storage nodes that have told of their space */
     struct bytes nodes;     /* borrowed */
+    struct bytes files;     /* borrowed; it may be empty */
 };
 
 struct copies_node {
     struct uuid uuid;
-    uint64_t used_bytes, free_bytes;
+    uint64_t used_bytes, free_bytes; /* of blocks, and for new ones */
+    uint64_t file_bytes;             /* 0: not known */
 };
 
-/* The nodes follow. */
+/* The nodes follow, and then their files. */
 void copies_encode_begin(struct writer *out, const struct copies *copies);
 void copies_node_encode(struct writer *out, const struct copies_node *node);
 MUST_USE enum status copies_decode(struct bytes in, struct copies *out);

@@ -1,7 +1,8 @@
 /* What storage nodes tell the metadata leader of their space, and what an operator hears of it.
  * None of it is stored. Little endian; a reader leaves what it does not know at the end.
  *
- *   META_SPACE    node 16, free bytes u64, size u32, SEGMENT groups of that size (bill.h)
+ *   META_SPACE    node 16, free bytes u64, size u32, SEGMENT groups of that size (bill.h), and
+ *                 the size of the node's volumes u64, which an older node omits
  *   META_STORED   instance u64; answer: the bytes that count u64, limit u64 (0: none), and the
  *                 bytes of deleted topics and groups that are still on disk u64. AGAIN: the leader
  *                 has not heard the storage nodes yet
@@ -28,12 +29,13 @@
 #define SPACE_FORMAT          8u /* that brought all of it */
 #define SPACE_LIMIT_BYTES_MIN MIB(1)
 #define SPACE_LIMIT_DEFAULT   UINT64_MAX /* in an update, where 0 is "as it is" */
-#define SPACE_REPORT_BYTES    28u        /* without its groups */
+#define SPACE_REPORT_BYTES    36u        /* without its groups */
 
 struct space_report {
     struct uuid node;
     uint64_t free_bytes;   /* that new blocks may take */
     struct bytes segments; /* borrowed */
+    uint64_t file_bytes;   /* 0: not known */
 };
 
 /* A SEGMENT group of META_SPACE. Before format 20, its last two fields are 0 and are not sent. */

@@ -99,7 +99,7 @@ int api_reports_overview(struct api_call *call)
 static void put_storage(struct json_value *node, const struct json_value *stores)
 {
     static const char *const keys[] = { "segments", "incoming", "onlyCopies", "replacedBy",
-        "usedBytes", "freeBytes" };
+        "usedBytes", "blockBytes", "freeBytes" };
 
     for (size_t i = 0; i < json_count(stores); i++) {
         const struct json_value *store = json_at(stores, i);

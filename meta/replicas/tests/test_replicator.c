@@ -47,8 +47,8 @@ static void report(uint8_t node)
         if (meta_segment_place(&rows[seq], meta_fixture_uuid(node)) >= 0)
             BILL_PUT(&segments, BILL_SEGMENT, tally);
     }
-    space_report_encode(&out,
-        &(struct space_report){ meta_fixture_uuid(node), MIB(1000), bill_buffer_bytes(&segments) });
+    space_report_encode(&out, &(struct space_report){ meta_fixture_uuid(node), MIB(1000),
+                                  bill_buffer_bytes(&segments), 0 });
     bill_buffer_free(&segments);
     call.meta.payload = writer_slice(&out);
     call_begin(&fixture, &call, META_SPACE);

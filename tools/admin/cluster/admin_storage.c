@@ -233,9 +233,11 @@ static int list(struct admin *admin, const struct admin_args *args, struct json_
             admin_storage_note_lost(
                 admin, &row->node, json_get_u64(object, "onlyCopies", 0), "are");
         json_put_text(object, "usedBytes", NULL);
+        json_put_text(object, "blockBytes", NULL);
         json_put_text(object, "freeBytes", NULL);
         if (is_told && copies_node_find(&copies, row->node.uuid, &space)) {
-            json_put_u64(object, "usedBytes", space.used_bytes);
+            json_put_u64(object, "usedBytes", u64_max(space.file_bytes, space.used_bytes));
+            json_put_u64(object, "blockBytes", space.used_bytes);
             json_put_u64(object, "freeBytes", space.free_bytes);
         }
         admin_list_add(&rows, object);
