@@ -262,12 +262,25 @@ static void on_lingered(struct env_timer *timer)
 }
 
 /* Checkpoints and summaries take one step for each block that closes, so none lingers for them. */
-static bool lingers(struct shard *shard)
+static bool may_linger(const struct shard *shard)
 {
     return shard->sm.now == SHARD_SERVING && !shard->is_closing &&
            !shard->core.checkpoint.is_open && !shard->checkpoint.is_wanted &&
-           shard->summary.work == NULL &&
+           shard->summary.work == NULL;
+}
+
+static bool lingers(struct shard *shard)
+{
+    return may_linger(shard) &&
            shard_linger_holds(&shard->linger, &shard->core, shard->env, on_lingered);
+}
+
+static uint64_t patience_ns(const struct shard *shard)
+{
+    uint64_t linger_ns =
+        may_linger(shard) ? shard_linger_patience_ns(&shard->linger, &shard->core) : 0;
+
+    return linger_ns == 0 && shard_pace_is_patient(shard) ? APPEND_PATIENCE_NS : linger_ns;
 }
 
 /* Closed blocks go to the log. The open one closes when no small one is on its way, in step with
@@ -280,7 +293,7 @@ static void flush(struct shard *shard)
         return;
     const struct raw_block *open = shard->core.open;
 
-    shard->log.member.is_patient = shard_pace_is_patient(shard);
+    shard->log.member.patience_ns = patience_ns(shard);
     if (append_rounds_has_place(&shard->log.member) && !lingers(shard) &&
         (open == NULL || storage_link_may_close(shard->options.link, &shard->log.member,
                              core_cut_record_count(&shard->core)))) {

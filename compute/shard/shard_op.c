@@ -23,8 +23,7 @@ void shard_op_wait(struct shard_op *op, enum shard_waiter_state state, enum stat
     op->wait.status = status;
     DL_APPEND(op->shard->ops.waiters[state], &op->wait);
     if (state == WAITER_APPENDED) {
-        op->shard->linger.awaited_end =
-            u64_max(op->shard->linger.awaited_end, op->wait.position + 1);
+        shard_linger_awaited(&op->shard->linger, &op->wait);
         shard_pace_appended(op);
     }
     if (state == WAITER_PARKED) {
@@ -176,6 +175,21 @@ static bool is_use(const struct shard_ask *op, enum status status)
                                        (status != STATUS_NOT_FOUND && status != STATUS_NOT_OWNER));
 }
 
+/* Returns false if the pull has to wait for its block. A lookup promises an exact answer. */
+static bool answer_early(struct shard_pull *pull)
+{
+    struct shard *shard = pull->head.shard;
+
+    if (pull->mode == SHARD_PULL_LOOKUP || !shard_linger_answers_early(&shard->linger, &shard->core,
+                                               shard->log.durable, env_now_ns(shard->env)))
+        return false;
+    pull->head.wait.status = STATUS_OK;
+    if (!shard_pace_holds(&pull->head))
+        shard_op_wait(&pull->head, WAITER_FINISHED, STATUS_OK);
+    shard_turn_later(shard);
+    return true;
+}
+
 void shard_op_step(struct shard_op *op)
 {
     struct shard *shard = op->shard;
@@ -193,7 +207,8 @@ void shard_op_step(struct shard_op *op)
     if (op->wait.kind == SHARD_OP_OFFSET_SET && op->wait.position < shard->log.durable)
         is_early = true; /* a commit that repeats a durable one */
     if (status == STATUS_OK) {
-        shard_op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
+        if (op->wait.kind != SHARD_OP_PULL || !answer_early((struct shard_pull *)op))
+            shard_op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
     } else if (status == STATUS_AGAIN) {
         shard_op_wait(op, WAITER_LOADING, status);
         if (op->wait.load_position != SHARD_NO_POSITION)

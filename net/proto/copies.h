@@ -3,8 +3,8 @@
  *
  *   META_COPIES   empty. Answer: flags u8 (1 settled, 2 rebalances), blocked u64, count u32, and so
  *                 many times: node 16, bytes of blocks u64, free bytes u64. Then follows the size
- *                 of each node's files u64, which an older leader omits. AGAIN: a new leader has not
- *                 looked at the segments yet */
+ *                 of each node's files u64, which an older leader omits. AGAIN: a new leader has
+ *                 not looked at the segments yet */
 #pragma once
 
 #include "base/reader.h"

@@ -495,7 +495,7 @@ static void journal_step(struct journal *journal)
         if (!journal_roll(journal))
             break;
     }
-    /* A volume that is about to be free makes a better spare than a new file, which needs zeroes. */
+    /* A volume that is about to be free is a better spare than a new file, which needs zeroes. */
     if (journal->is_started && !journal->is_failed &&
         journal->position >=
             volumes_prepare_at_bytes(journal->current) * (journal->expects_free ? 3 : 1) &&

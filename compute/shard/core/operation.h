@@ -60,6 +60,7 @@ struct shard_waiter {
     uint8_t page_load_count; /* since a block was last loaded for it */
     bool is_one_block;       /* those behind load_position are of no use to it */
     bool is_resting;         /* its filter has used much of this turn: it goes on in a later one */
+    bool is_patient;         /* no client waits for its answer to go on */
     enum status status;
 };
 

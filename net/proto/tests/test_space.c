@@ -18,9 +18,11 @@ Test(space, a_report_is_read_whole_or_not_at_all)
     cr_expect(uuid_equal(read.node, report.node) && bytes_equal(read.segments, report.segments));
     cr_expect(read.free_bytes == 5000 && count == 2 && read.file_bytes == 77);
     const size_t older_bytes = sizeof(bytes) - sizeof(report.file_bytes);
-    for (size_t i = 0; i < sizeof(bytes); i++)
-        cr_expect_eq(
-            space_report_decode(bytes_make(bytes, i), &read, &count) == STATUS_OK, i == older_bytes);
+    for (size_t i = 0; i < sizeof(bytes); i++) {
+        enum status status = space_report_decode(bytes_make(bytes, i), &read, &count);
+
+        cr_expect_eq(status == STATUS_OK, i == older_bytes);
+    }
     cr_expect_eq(read.file_bytes, 0);
     bytes[older_bytes - sizeof(groups) + 5] = BILL_CLIENT;
     cr_expect_eq(space_report_decode(writer_slice(&out), &read, &count), STATUS_INVALID);

@@ -24,7 +24,7 @@ void core_commit_pass_filtered(struct shard_core *core, const struct core_use *u
                       .kind = RECORD_SKIP_FILTERED,
                       .from = group->filtered_from != 0 ? group->filtered_from - 1 : from,
                       .end = use->read_offset } });
-    core->pull_commit_count++; /* losing the record costs only another pass of the filter */
+    core->lingering_count++; /* losing the record costs only another pass of the filter */
 }
 
 /* The consumer does not know that the position has passed filtered messages, and repeats a commit
@@ -65,7 +65,7 @@ static enum status commit(
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_OFFSET,
                   .offset = { { use->key.group }, topic, use->key.queue, offset, true } });
-    core->pull_commit_count += may_linger;
+    core->lingering_count += may_linger;
     core_use_mark(core, core_use_position(core, use->key), RECORD_MARK_USED, 0);
     use->commit_end = shard_core_position(core) + 1;
     core_commit_pass_filtered(core, use);
@@ -97,7 +97,7 @@ enum status core_commit_set(struct shard_core *core, struct shard_offset_set *op
     /* An earlier request may have committed the same offset, in a block that is not durable yet. */
     op->head.wait.position = use->commit_end > 0 ? use->commit_end - 1 : SHARD_NO_POSITION;
     if (BUG(core, lingering_commit_confirmed) && core->open != NULL &&
-        core->open->record_count == core->pull_commit_count)
+        core->open->record_count == core->lingering_count)
         op->head.wait.position = SHARD_NO_POSITION;
     return STATUS_OK;
 }

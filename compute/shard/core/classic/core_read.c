@@ -406,6 +406,7 @@ enum status core_read_pull(struct shard_core *core, struct pull_work *work)
     if (shard_pull_has_group(op))
         core->delivery_count += work->taken_count;
     op->head.wait.position = shard_core_pulled(core, work->units);
+    core->lingering_count++;
     return STATUS_OK;
 }
 

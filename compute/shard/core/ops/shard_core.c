@@ -476,7 +476,9 @@ void shard_core_close(struct shard_core *core)
     ASSERT(block->record_count > 0);
     core->open = NULL;
     core->open_bytes_max = 0;
-    core->pull_commit_count = 0;
+    if (block->record_count != core->lingering_count)
+        core->firm_end = block->position + 1;
+    core->lingering_count = 0;
     core->next_position++;
     core->usual_bytes = u32_max(
         block->raw_bytes + block->raw_bytes / 8, core->usual_bytes - core->usual_bytes / 16);

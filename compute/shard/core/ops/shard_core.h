@@ -159,7 +159,8 @@ struct shard_core {
     uint64_t open_bytes_max; /* where the open block ends, if it is above the target */
     uint64_t pending_bytes;  /* raw, not durable yet */
     struct core_cut cut;
-    uint32_t pull_commit_count; /* records of the open block that are the commits of pulls */
+    uint32_t lingering_count; /* records of the open block that are the commits or usage of pulls */
+    uint64_t firm_end;        /* 1 + the position of the last closed block that has other records */
 
     struct record_owner owner; /* this one; epoch 0: not told */
     bool is_owner_due;         /* no record has named it yet */

@@ -70,12 +70,27 @@ static void suspend(struct shard_core *core, const struct record_receipt *delive
                                          .number = delivery->offset } });
 }
 
+/* A push consumer that has caught up waits for nothing but new messages. Some clients acknowledge
+ * in the listener's thread, so one with further messages must not be held up. */
+static bool is_patient(const struct shard_core *core, const struct record_receipt *delivery)
+{
+    const struct consumption *group =
+        shard_state_consumption(&core->state, delivery->group, delivery->topic, delivery->queue);
+
+    if (group->renewed_count != 1 || group->order != NULL || delivery->queue >= LITE_QUEUE_FIRST ||
+        group->next != group->queue->next_offset)
+        return false;
+    const struct unacked *unacked = consumption_find(group, delivery->offset);
+    return unacked != NULL && unacked->client != 0 && unacked->custody == CUSTODY_PLAIN;
+}
+
 enum status core_ack(struct shard_core *core, struct shard_ack *op)
 {
     const struct record_receipt delivery = { op->group, op->topic, op->queue, op->offset,
         op->attempt };
 
     TRY(delivery_check(core, &delivery, STATUS_OK));
+    op->head.wait.is_patient = is_patient(core, &delivery);
     op->head.wait.position = shard_core_write_ack(core, &delivery);
     core->ack_count++;
     if (core->interest_count > 0)

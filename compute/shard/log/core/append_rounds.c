@@ -104,11 +104,13 @@ bool append_rounds_may_close(struct append_rounds *rounds, struct append_member 
         stop_waiting(rounds, member);
     if (open != NULL && !is_in(member, open->number))
         return true;
-    if (member->is_patient && member->patient_at_ns == 0)
-        member->patient_at_ns = now_ns + APPEND_PATIENCE_NS;
-    member->record_count = member->is_patient ? 0 : record_count;
+    bool is_patient = member->patience_ns != 0;
+    if (is_patient &&
+        (member->patient_at_ns == 0 || now_ns + member->patience_ns < member->patient_at_ns))
+        member->patient_at_ns = now_ns + member->patience_ns;
+    member->record_count = is_patient ? 0 : record_count;
     rounds->waiting_records += member->record_count;
-    uint64_t due_ns = u64_max(next_due_ns(rounds), member->is_patient ? member->patient_at_ns : 0);
+    uint64_t due_ns = u64_max(next_due_ns(rounds), is_patient ? member->patient_at_ns : 0);
     if (due_ns <= now_ns) {
         rounds->waiting_records -= member->record_count;
         make_all_ready(rounds);
@@ -136,7 +138,7 @@ uint8_t append_rounds_closed(struct append_rounds *rounds, struct append_member 
     uint32_t place = round->number % APPEND_ROUNDS_MAX;
     if (member->rounds[place].count > 0 && member->rounds[place].number != round->number)
         return 0; /* it was left behind in an old one */
-    round->record_count += member->is_patient ? 0 : record_count;
+    round->record_count += member->patience_ns != 0 ? 0 : record_count;
     round->member_count += member->rounds[place].count == 0;
     member->rounds[place].number = round->number;
     member->rounds[place].count++;

@@ -8,7 +8,7 @@
  *   records, or for half as long as the last one took, 0.5 ms at most.
  * - When a third of the usual number waits, and 32 records at least, a second round begins beside
  *   the one that is out: the disks are not idle while blocks are packed. There is never a third.
- * - A patient block waits for a round that another one begins, for APPEND_PATIENCE_NS at most. Its
+ * - A patient block waits for a round that another one begins, at most for its patience. Its
  *   records are not counted: no round waits for their like, or begins early for them.
  * - A shard whose storage does not answer holds the others back once, for APPEND_ROUND_NS_MAX.
  *
@@ -20,12 +20,12 @@
 
 #define APPEND_ROUNDS_MAX   2u /* on their way at once */
 #define APPEND_ROUND_NS_MAX UINT64_C(5000000)
-#define APPEND_PATIENCE_NS  UINT64_C(2000000)
+#define APPEND_PATIENCE_NS  UINT64_C(2000000) /* of a group that catches up */
 
 /* A shard's part in the rounds; all zero at first. */
 struct append_member {
     void (*on_ready)(struct append_member *member); /* for who takes it: the core calls nothing */
-    bool is_patient;                                /* in: the block that it asks for, or closes */
+    uint64_t patience_ns; /* in: of the block that it asks for, or closes; 0: it is not patient */
 
     /* private */
     uint32_t record_count;  /* of the block that waits */

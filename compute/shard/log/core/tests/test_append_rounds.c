@@ -31,7 +31,7 @@ static uint32_t apply(
     case HAS_PLACE:
         return append_rounds_has_place(member);
     case PATIENT:
-        member->is_patient = row->value != 0;
+        member->patience_ns = row->value * APPEND_PATIENCE_NS;
         break;
     case SENT:
         append_rounds_sent(rounds);
