@@ -177,7 +177,7 @@ bench("perf-regression/production", "perf/production --no-peer --before @previou
 bench("perf-regression/sends", "perf/run --no-peer --before @previous --rounds 7 --shapes 8x8,8x128,receive --seconds 3 --warmup 1")
 bench("perf-sparse", "perf/sparse --judge --before @previous")
 for kind in ("production", "timers", "start", "size", "queues", "backlog", "turns", "drain", "fifo", "neighbour", "grown", "search",
-             "bucket"):
+             "bucket", "kept"):
     bench(f"perf-{kind}", f"perf/{kind} --judge")
 bench("perf-restart", f"perf/restart --judge --gb {os.environ.get('TIDE_RESTART_GB', 20)}")
 bench("perf-tenants", "perf/tenants --judge")

@@ -100,7 +100,7 @@ class Server(ABC):
 
     @abstractmethod
     def written_bytes(self) -> float:
-        """Returns the disk space that data has taken so far, on all replicas. Space that is only reserved does not count."""
+        """Returns the bytes that were written to disk so far, on all replicas. `kept` measures the space that they take."""
 
     def cpu_seconds(self) -> float:
         return sum(cpu_seconds_of(pid) for pid in self.pids.values())
@@ -142,12 +142,12 @@ def faults_of(result: Line, kinds: Sequence[str] = ("failed", "missing", "unexpe
 
 
 class Tide(Server):
-    """One node of each role, or three metadata and three storage nodes for three replicas. The instance has four shards."""
+    """One node of each role, or three metadata and three storage nodes for three replicas."""
 
-    retry_queues = SHARDS
-
-    def __init__(self, name: str, parent: str, programs: Path, replicas: int = 1, settings: str = "", retention: str = "3d") -> None:
+    def __init__(self, name: str, parent: str, programs: Path, replicas: int = 1, settings: str = "", retention: str = "3d",
+                 shards: int = SHARDS) -> None:
         super().__init__(name, parent)
+        self.shards = self.retry_queues = shards
         self.programs, self.replicas, self.settings, self.retention = programs, replicas, settings, retention
         self.cluster = self.dir / "cluster"
         self.http: dict[str, str] = {}
@@ -159,7 +159,7 @@ class Tide(Server):
         (self.dir / "settings").write_text(self.settings, encoding="utf-8")
         shell('take_ports && "$@" --port-base "$ports"', self.programs / "tidectl", "dev", "up", "--detach", "--dir", self.cluster,
               "--meta", self.replicas, "--storage", self.replicas, "--config", self.dir / "settings", "--timeout", "120s")
-        self.tidectl("instance", "create", "bench", "--shards", SHARDS, "--replicas", self.replicas, "--retention", self.retention)
+        self.tidectl("instance", "create", "bench", "--shards", self.shards, "--replicas", self.replicas, "--retention", self.retention)
         user = json.loads(self.tidectl("user", "create", "bench", "--instance", "bench", "-o", "json"))
         self.credentials = ["--access-key", user["accessKey"], "--secret-key", user["secretKey"]]
         self.find_nodes()
@@ -187,7 +187,7 @@ class Tide(Server):
         return [dict(word.split("=", 1) for word in words if "=" in word) for words in lines if name in words]
 
     def wait_for_shards(self) -> None:
-        wait_until(lambda: self.metric("tidemq_compute_shards_count", "compute") >= SHARDS and
+        wait_until(lambda: self.metric("tidemq_compute_shards_count", "compute") >= self.shards and
                    self.metric("tidemq_compute_shards_closed_count", "compute") == 0, "the opening of all shards")
 
     def create(self, plan: Plan, protocol: str) -> None:
@@ -267,6 +267,10 @@ class Apache(Server):
             self.call(self.CREATE_GROUPS, {"groupConfigList": [{"groupName": group.name} for group in plan.groups]})
 
     def written_bytes(self) -> float:
+        """The kernel counts a whole unit of its page cache for each synced change, and some kernels have very large units."""
+        return sum(proc_number(pid, "io", "write_bytes") for pid in self.pids.values())
+
+    def kept_bytes(self) -> float:
         """Counts the blocks of the commit log, the queues, the key index and the timer log, which are sparse files."""
         store = self.dir / "peer/store"
         return sum(path.stat().st_blocks * 512 for name in ("commitlog", "consumequeue", "index", "timerlog")

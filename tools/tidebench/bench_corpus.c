@@ -57,6 +57,13 @@ static size_t corpus_find(const uint8_t *base, size_t size_bytes, const char *te
     return (size_t)(at - base);
 }
 
+/* Batches share no body unless that needs much memory, because a large block would compress the
+ * repetitions away. */
+static size_t body_count(size_t body_bytes, uint32_t batch)
+{
+    return BENCH_BODIES * u64_max(u64_min(batch, KIB(64) / u64_max(body_bytes, 1)), 1);
+}
+
 /* `all`: the bodies, one behind the other; a batch takes this one and those that follow. */
 static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const char *topic,
     uint8_t *all, size_t body_bytes, uint32_t batch)
@@ -68,6 +75,7 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
         APACHE__ROCKETMQ__V2__SEND_MESSAGE_REQUEST__INIT;
     Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT, due = born;
     Apache__Rocketmq__V2__Message *messages[BATCH_MAX];
+    size_t count = body_count(body_bytes, batch);
     char name[256], id[] = PLACEHOLDER, host[] = "bench.example", group[] = GROUP_NAME;
 
     ASSERT(batch >= 1);
@@ -98,7 +106,7 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
         list[i] = (Apache__Rocketmq__V2__Message)APACHE__ROCKETMQ__V2__MESSAGE__INIT;
         list[i].topic = &resource;
         list[i].system_properties = &system;
-        list[i].body.data = all + (index + i) % BENCH_BODIES * body_bytes;
+        list[i].body.data = all + ((size_t)index * batch + i) % count * body_bytes;
         list[i].body.len = body_bytes;
         messages[i] = &list[i];
     }
@@ -121,7 +129,7 @@ static void corpus_encode(struct bench_corpus *corpus, uint32_t index, const cha
             corpus_find(corpus->requests[index] + corpus->id_at[index] + BENCH_ID_BYTES,
                 corpus->request_bytes[index] - corpus->id_at[index] - BENCH_ID_BYTES, PLACEHOLDER);
     corpus->bodies[index] = (const uint8_t *)memmem(corpus->requests[index],
-        corpus->request_bytes[index], all + index * body_bytes, body_bytes);
+        corpus->request_bytes[index], list[0].body.data, body_bytes);
     ASSERT(corpus->bodies[index] != NULL);
 }
 
@@ -129,16 +137,17 @@ void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char 
     size_t body_bytes, uint32_t batch, uint64_t run, bool is_noise)
 {
     struct prng prng;
-    char *all = (char *)mem_alloc(mem, BENCH_BODIES * body_bytes);
+    size_t count = body_count(body_bytes, batch);
+    char *all = (char *)mem_alloc(mem, count * body_bytes);
 
     prng_init(&prng, CORPUS_SEED);
     corpus->mem = mem;
     corpus->body_bytes = body_bytes;
     corpus->batch = batch;
     corpus->run = run;
-    for (size_t i = 0; i < BENCH_BODIES * body_bytes && is_noise; i++)
+    for (size_t i = 0; i < count * body_bytes && is_noise; i++)
         all[i] = (char)prng_next(&prng);
-    for (uint32_t i = 0; i < BENCH_BODIES && !is_noise; i++)
+    for (size_t i = 0; i < count && !is_noise; i++)
         bench_corpus_body(&prng, all + i * body_bytes, body_bytes);
     for (uint32_t i = 0; i < BENCH_BODIES; i++)
         corpus_encode(corpus, i, topic, (uint8_t *)all, body_bytes, batch);
