@@ -266,8 +266,10 @@ enum segment_store_state {
 /* See segment_store_move.c. */
 struct segment_store_move {
     bool is_due, is_waiting, is_held;
-    bool is_batch;             /* the victim is one of a batch */
-    uint64_t batch_generation; /* of the volume that a batch fills */
+    bool is_batch;                 /* the victim is one of a batch */
+    uint64_t batch_generation;     /* of the volume that a batch fills */
+    uint64_t switched_moved_bytes; /* the statistic, at the last switch */
+    bool is_traffic_dense; /* appends alone have filled the last volume, with little padding */
     uint64_t budget_bytes, seen_fresh_bytes, seen_moved_bytes, seen_switched;
     uint64_t still_fresh_bytes; /* the journal's `fresh_bytes` when the node became still */
     uint64_t appended_ns;       /* when the last append came */

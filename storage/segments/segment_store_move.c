@@ -3,8 +3,8 @@
  *
  * Small commits are mostly padding, so copies among them would have to move again. Therefore sparse
  * volumes wait until their blocks fill a volume, and then move as a *batch*, right after a switch.
- * A victim that is nearly empty does not wait. gather.h copies what it can in one pass, and this
- * file reads what is left of the victim block by block.
+ * They do not wait while new commits are dense, and neither does a victim that is nearly empty.
+ * gather.h copies what it can in one pass, and this file reads what is left block by block.
  *
  * What moves is paid for by what else is written, so moves cannot keep each other going. On a full
  * disk the little that frees a whole volume may use the space that is kept for what is not an
@@ -105,9 +105,10 @@ static bool has_batch(struct segment_store *store)
         age = u64_max(age, age_of(store, volume));
     }
     bool is_urgent = move->is_still || gain_bytes > segment_store_space_bytes(store) / 4;
-    bool is_due = store->journal.position < current->bytes / 4 &&
-                  (live_bytes >= current->bytes || age >= MOVE_OLD_VOLUMES) &&
-                  move->budget_bytes >= u64_min(live_bytes, current->bytes);
+    bool is_due =
+        store->journal.position < current->bytes / 4 &&
+        (live_bytes >= current->bytes || age >= MOVE_OLD_VOLUMES || move->is_traffic_dense) &&
+        move->budget_bytes >= u64_min(live_bytes, current->bytes);
     if (live_bytes == 0 || !(is_urgent || is_due))
         return false;
     move->batch_generation = current->generation;
@@ -460,6 +461,10 @@ static void move_look_at_journal(struct segment_store *store)
     if (stats->volumes_switched == move->seen_switched)
         return;
     move->seen_switched = stats->volumes_switched;
+    const struct volume *last = store->volumes.set.newest_full;
+    move->is_traffic_dense = last != NULL && is_dense(last) &&
+        move->seen_moved_bytes - move->switched_moved_bytes < last->bytes / MOVE_LOW_PARTS;
+    move->switched_moved_bytes = move->seen_moved_bytes;
     move->round++;
     move->is_due = true;
     /* A volume that a still node has filled with copies does not end its rest. */
