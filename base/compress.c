@@ -1,13 +1,17 @@
 /* zstd's contexts live in the caller's mem, so a simulated crash frees them with the rest. That,
- * and reading a frame's header, are functions that zstd marks as static-only; they are exported by
- * its shared library too, and may change in another minor version. */
+ * reading a frame's header, and training with fixed parameters are functions that zstd marks as
+ * static-only; its shared library exports them too, but another minor version may change them. */
 #include "base/compress.h"
 
+#define ZDICT_STATIC_LINKING_ONLY
 #define ZSTD_STATIC_LINKING_ONLY
+#include <stdatomic.h>
+#include <zdict.h>
 #include <zstd.h>
 #include <zstd_errors.h>
 
 #include "base/assert.h"
+#include "base/checksum.h"
 
 _Static_assert(ZSTD_VERSION_NUMBER >= 10404 && ZSTD_VERSION_NUMBER < 10600,
     "the static-only functions are those of zstd 1.4.4 to 1.5");
@@ -21,11 +25,20 @@ _Static_assert(ZSTD_VERSION_NUMBER >= 10404 && ZSTD_VERSION_NUMBER < 10600,
 /* For small input zstd takes a table of up to 128 KiB. Between blocks that leaves the cache. */
 #define SMALL_BYTES_MAX (16u << 10)
 #define SMALL_HASH_LOG  12
+#define DICTIONARY_HASH_LOG 13
 
 struct compress {
     struct mem *mem; /* borrowed */
     ZSTD_CCtx *encoder;
     ZSTD_DCtx *decoder;
+};
+
+struct compress_dictionary {
+    struct mem *mem; /* borrowed */
+    atomic_uint ref_count;
+    uint32_t id;
+    ZSTD_CDict *encoding;
+    ZSTD_DDict *decoding;
 };
 
 static void *zstd_alloc(void *opaque, size_t size_bytes)
@@ -49,6 +62,8 @@ struct compress *compress_create(struct mem *mem)
     ASSERT(compress->encoder != NULL);
     ASSERT(compress->decoder != NULL);
     size_t code = ZSTD_CCtx_setParameter(compress->encoder, ZSTD_c_compressionLevel, LEVEL);
+    ASSERT(!ZSTD_isError(code));
+    code = ZSTD_CCtx_setParameter(compress->encoder, ZSTD_c_dictIDFlag, 0);
     ASSERT(!ZSTD_isError(code));
     code = ZSTD_CCtx_setParameter(compress->encoder, ZSTD_c_targetLength, STEP);
     ASSERT(!ZSTD_isError(code));
@@ -76,11 +91,20 @@ void compress_destroy(struct compress *compress)
 enum status compress_encode(
     struct compress *compress, struct bytes raw, void *out, size_t *out_bytes)
 {
+    return compress_encode_with(compress, NULL, raw, out, out_bytes);
+}
+
+enum status compress_encode_with(struct compress *compress,
+    const struct compress_dictionary *dictionary, struct bytes raw, void *out, size_t *out_bytes)
+{
+    ASSERT_IF(dictionary != NULL, dictionary->encoding != NULL);
     /* A frame that did not fit has left its session open. */
     size_t code = ZSTD_CCtx_reset(compress->encoder, ZSTD_reset_session_only);
     ASSERT(!ZSTD_isError(code));
     code = ZSTD_CCtx_setParameter(
         compress->encoder, ZSTD_c_hashLog, raw.size_bytes <= SMALL_BYTES_MAX ? SMALL_HASH_LOG : 0);
+    ASSERT(!ZSTD_isError(code));
+    code = ZSTD_CCtx_refCDict(compress->encoder, dictionary == NULL ? NULL : dictionary->encoding);
     ASSERT(!ZSTD_isError(code));
     size_t used_bytes =
         ZSTD_compress2(compress->encoder, out, *out_bytes, raw.base, raw.size_bytes);
@@ -97,8 +121,15 @@ enum status compress_encode(
 enum status compress_decode(
     struct compress *compress, struct bytes frame, void *out, size_t raw_bytes)
 {
+    return compress_decode_with(compress, NULL, frame, out, raw_bytes);
+}
+
+enum status compress_decode_with(struct compress *compress,
+    const struct compress_dictionary *dictionary, struct bytes frame, void *out, size_t raw_bytes)
+{
     ZSTD_frameHeader header;
 
+    ASSERT_IF(dictionary != NULL, dictionary->decoding != NULL);
     if (ZSTD_getFrameHeader(&header, frame.base, frame.size_bytes) != 0)
         return STATUS_CORRUPT;
     if (header.frameType != ZSTD_frame || header.dictID != 0)
@@ -109,8 +140,80 @@ enum status compress_decode(
         return STATUS_CORRUPT;
     if (ZSTD_findFrameCompressedSize(frame.base, frame.size_bytes) != frame.size_bytes)
         return STATUS_CORRUPT; /* exactly one frame, nothing behind it */
-    if (ZSTD_decompressDCtx(compress->decoder, out, raw_bytes, frame.base, frame.size_bytes) !=
-        raw_bytes)
+    if (ZSTD_decompress_usingDDict(compress->decoder, out, raw_bytes, frame.base, frame.size_bytes,
+            dictionary == NULL ? NULL : dictionary->decoding) != raw_bytes)
         return STATUS_CORRUPT;
     return STATUS_OK;
+}
+
+/* ---- dictionaries ---------------------------------------------------------------------------- */
+
+/* A search for the best parameters takes ten times as long, and gains about 1 %. */
+size_t compress_train(
+    const void *samples, const size_t *sizes, uint32_t count, void *out, size_t out_bytes)
+{
+    const ZDICT_fastCover_params_t parameters = { .k = (unsigned)u64_min(256, out_bytes / 2),
+        .d = 8,
+        .f = 16,
+        .accel = 1,
+        .zParams.compressionLevel = LEVEL };
+    size_t size_bytes =
+        ZDICT_trainFromBuffer_fastCover(out, out_bytes, samples, sizes, count, parameters);
+
+    return ZDICT_isError(size_bytes) ? 0 : size_bytes;
+}
+
+static struct compress_dictionary *dictionary_create(
+    struct mem *mem, struct bytes content, ZSTD_CDict *encoding, ZSTD_DDict *decoding)
+{
+    if (encoding == NULL && decoding == NULL)
+        return NULL;
+    struct compress_dictionary *dictionary =
+        (struct compress_dictionary *)mem_alloc(mem, sizeof(*dictionary));
+
+    dictionary->mem = mem;
+    atomic_init(&dictionary->ref_count, 1);
+    dictionary->id = u32_max(crc32c(0, content.base, content.size_bytes), 1);
+    dictionary->encoding = encoding;
+    dictionary->decoding = decoding;
+    return dictionary;
+}
+
+struct compress_dictionary *compress_dictionary_for_encoding(struct mem *mem, struct bytes content)
+{
+    ZSTD_compressionParameters parameters = ZSTD_getCParams(LEVEL, KIB(1), content.size_bytes);
+
+    parameters.hashLog = DICTIONARY_HASH_LOG;
+    return dictionary_create(mem, content,
+        ZSTD_createCDict_advanced(content.base, content.size_bytes, ZSTD_dlm_byCopy, ZSTD_dct_auto,
+            parameters, (ZSTD_customMem){ zstd_alloc, zstd_free, mem }),
+        NULL);
+}
+
+struct compress_dictionary *compress_dictionary_for_decoding(struct mem *mem, struct bytes content)
+{
+    return dictionary_create(mem, content, NULL,
+        ZSTD_createDDict_advanced(content.base, content.size_bytes, ZSTD_dlm_byCopy, ZSTD_dct_auto,
+            (ZSTD_customMem){ zstd_alloc, zstd_free, mem }));
+}
+
+struct compress_dictionary *compress_dictionary_ref(struct compress_dictionary *dictionary)
+{
+    if (dictionary != NULL)
+        (void)atomic_fetch_add(&dictionary->ref_count, 1);
+    return dictionary;
+}
+
+void compress_dictionary_unref(struct compress_dictionary *dictionary)
+{
+    if (dictionary == NULL || atomic_fetch_sub(&dictionary->ref_count, 1) > 1)
+        return;
+    (void)ZSTD_freeCDict(dictionary->encoding);
+    (void)ZSTD_freeDDict(dictionary->decoding);
+    mem_free(dictionary->mem, dictionary);
+}
+
+uint32_t compress_dictionary_id(const struct compress_dictionary *dictionary)
+{
+    return dictionary == NULL ? 0 : dictionary->id;
 }

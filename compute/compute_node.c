@@ -492,6 +492,8 @@ void compute_node_on_scrape(void *context)
     node->metrics.uncounted_count = metering_uncounted(node->metering);
     sleep_gauges_add_totals(&node->monitoring, &node->metrics);
     node->metrics.paced_count = node->pace.paced_count;
+    node->metrics.trained_count = node->link->trained_count;
+    node->metrics.declined_count = node->link->declined_count;
     node->metrics.shard_count = ownership_count(node->ownership);
     node->metrics.shard_closed_count = ownership_closed_count(node->ownership);
     node->metrics.session_count = session_count(node->sessions);

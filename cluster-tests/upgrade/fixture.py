@@ -13,6 +13,7 @@ import classic_data
 import clients_data
 import cluster
 import custody_data
+import dictionary_data
 import growth_data
 import hints_data
 import loss_data
@@ -217,6 +218,7 @@ def check_all(checks):
     custody_data.check(checks, difference)
     caps_data.check(checks, difference)
     retries_data.check(checks, difference)
+    dictionary_data.check(checks, difference)
     checks.sends("new")
 
 

@@ -204,6 +204,7 @@ static void on_opened(struct log_command *op)
         .owner = shard->options.owner,
         .ack_quorum = shard->options.ack_quorum,
         .compress_inline_bytes = shard->core.limits.compress_inline_bytes,
+        .segment_bytes = shard->core.limits.segment_bytes_max,
         .ring_bytes_max = shard_life_ring_bytes(shard),
         .on_durable = shard_on_durable,
         .on_full = on_log_full,

@@ -54,7 +54,7 @@ static void on_trimmed(struct log_command *op)
     shard_turn_later(shard);
     if (op->status != STATUS_OK || shard->is_closing)
         return;
-    shard->retention.meta_trim = u64_max(shard->retention.meta_trim, op->command.position);
+    shard->retention.meta_trim = u64_max(shard->retention.meta_trim, shard->retention.trim_wanted);
     segment_map_trim(&shard->segments, shard->retention.meta_trim);
     shard_retention_count(shard);
     if (shard->sm.now == SHARD_SERVING)
@@ -64,12 +64,53 @@ static void on_trimmed(struct log_command *op)
         (unsigned long long)shard->retention.meta_trim);
 }
 
-static void tell_meta(struct shard *shard, uint64_t position)
+static void submit_trim(struct shard *shard, uint64_t position, uint64_t wanted)
 {
-    if (position <= shard->retention.meta_trim || !log_command_is_idle(&shard->retention.trim))
-        return;
+    shard->retention.trim_wanted = wanted;
     shard_command(shard, &shard->retention.trim,
         &(struct meta_command){ .type = META_SHARD_TRIM, .position = position }, on_trimmed);
+}
+
+/* If the block cannot be read, its whole segment stays. */
+static void on_cut_read(struct log_reader *reader)
+{
+    struct shard *shard = CONTAINER_OF(reader, struct shard, retention.cut.log);
+    const struct log_segment *segment = segment_map_find(&shard->segments, reader->position);
+    bool is_read = reader->status == STATUS_OK && !reader->is_lost;
+
+    shard_turn_later(shard);
+    if (reader->status == STATUS_CANCELLED || shard->sm.now == SHARD_OVER || shard->is_closing ||
+        segment == NULL)
+        return;
+    if (is_read) {
+        submit_trim(shard, reader->position - reader->blocks[0].header.older_carrier,
+            reader->position);
+    } else if (reader->status != STATUS_UNAVAILABLE) {
+        submit_trim(shard, segment->row.base, reader->position);
+    } else if (segment->row.base > shard->retention.meta_trim) { /* It tries the rest again. */
+        submit_trim(shard, segment->row.base, segment->row.base);
+    }
+}
+
+static void tell_meta(struct shard *shard, uint64_t position)
+{
+    struct shard_retention *retention = &shard->retention;
+
+    if (position <= retention->meta_trim || !log_command_is_idle(&retention->trim) ||
+        !shard_load_is_idle(&retention->cut))
+        return;
+    const struct log_segment *segment = segment_map_find(&shard->segments, position);
+    if (shard_core_format(&shard->core) < FORMAT_DICTIONARY || segment == NULL ||
+        position == segment->row.base || BUG(shard->env, trim_takes_carriers)) {
+        submit_trim(shard, position, position);
+    } else {
+        struct log_reader *reader = shard_load_use(shard, &retention->cut, on_cut_read);
+
+        reader->is_indexed = false;
+        reader->bytes_max = 1;
+        reader->position = position;
+        log_reader_read(reader);
+    }
 }
 
 /* ---- what is held -------------------------------------------------------------------- */

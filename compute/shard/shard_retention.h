@@ -10,6 +10,8 @@
  * durable block has named a checkpoint. The record comes later then, from this owner or the next.
  *
  * Nor does it pass a block whose messages outlive retention: core/retention/hold.h.
+ * Within a segment, meta is told a position that spares the carriers of the remaining blocks'
+ * dictionary (log/log_dictionary.h). The record has the exact position.
  *
  * A beginning of the log that holds only deleted topics and removed messages goes without waiting
  * for its age (net/proto/space.h).
@@ -28,7 +30,7 @@
 struct shard_retention {
     bool is_due;        /* to be looked at in this turn */
     bool is_crowded;    /* so many segments that it begins none by itself */
-    uint64_t meta_trim; /* what meta was told */
+    uint64_t meta_trim; /* what meta was told, or would have been but for carriers */
     uint64_t scanned;   /* nothing is held below it, by a scan's durable records */
     uint64_t stuck_ns;  /* since then a trim has waited for `stuck_position`; 0: it does not */
 
@@ -39,6 +41,8 @@ struct shard_retention {
     uint64_t full_ns;       /* when storage was last seen to be full */
     uint64_t trim_position; /* of the block with the TRIM record */
     struct log_command trim;
+    uint64_t trim_wanted;  /* `meta_trim` when that command is done */
+    struct shard_load cut; /* reads the first block that a trim leaves */
     struct shard_load reader;
     bool is_first_looked; /* `reader` is at a segment's first block, else at its last */
     struct env_timer look;

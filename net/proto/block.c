@@ -31,7 +31,6 @@ uint32_t block_chain(uint32_t previous_chain, const struct block_header *header)
 
 void block_header_encode(const struct block_header *header, uint8_t out[BLOCK_HEADER_BYTES])
 {
-    static const uint8_t zeroes[8] = { 0 };
     struct writer writer = writer_make(out, BLOCK_HEADER_BYTES);
 
     writer_u32_le(&writer, BLOCK_MAGIC);
@@ -53,7 +52,9 @@ void block_header_encode(const struct block_header *header, uint8_t out[BLOCK_HE
     writer_u32_le(&writer, header->chain);
     writer_u32_le(&writer, header->raw_crc);
     writer_u64_le(&writer, header->checkpoint);
-    writer_copy(&writer, zeroes, sizeof(zeroes));
+    writer_u32_le(&writer, header->dictionary);
+    writer_u16_le(&writer, header->older_carrier);
+    writer_u16_le(&writer, header->newer_carrier);
     ASSERT(writer.used_bytes == BLOCK_CRC_AT);
     writer_u32_le(&writer, crc32c(0, out, BLOCK_CRC_AT));
 }
@@ -74,7 +75,10 @@ static enum status block_header_fields(struct reader *in, struct block_header *o
     TRY(reader_u32_le(in, &out->payload_crc));
     TRY(reader_u32_le(in, &out->chain));
     TRY(reader_u32_le(in, &out->raw_crc));
-    return reader_u64_le(in, &out->checkpoint);
+    TRY(reader_u64_le(in, &out->checkpoint));
+    TRY(reader_u32_le(in, &out->dictionary));
+    TRY(reader_u16_le(in, &out->older_carrier));
+    return reader_u16_le(in, &out->newer_carrier);
 }
 
 enum status block_header_decode(struct bytes in, struct block_header *out)
@@ -84,7 +88,6 @@ enum status block_header_decode(struct bytes in, struct block_header *out)
     uint32_t magic, crc;
     uint16_t header_bytes;
     uint8_t version;
-    struct bytes reserved;
 
     if (in.size_bytes < BLOCK_HEADER_BYTES)
         return STATUS_INVALID;
@@ -95,13 +98,12 @@ enum status block_header_decode(struct bytes in, struct block_header *out)
     TRY(reader_u8(&reader, &header.codec));
     TRY(reader_u16_le(&reader, &header_bytes));
     TRY(block_header_fields(&reader, &header));
-    TRY(reader_bytes(&reader, 8, &reserved));
     TRY(reader_u32_le(&reader, &crc));
     if (crc != crc32c(0, in.base, BLOCK_CRC_AT))
         return STATUS_CORRUPT;
     if (version != BLOCK_VERSION || header_bytes != BLOCK_HEADER_BYTES)
         return STATUS_VERSION;
-    if (header.codec != BLOCK_CODEC_NONE && header.codec != BLOCK_CODEC_ZSTD)
+    if (header.codec > BLOCK_CODEC_CARRIER)
         return STATUS_VERSION;
     if (header.raw_bytes > BLOCK_RAW_BYTES_MAX)
         return STATUS_TOO_LARGE;
@@ -110,6 +112,9 @@ enum status block_header_decode(struct bytes in, struct block_header *out)
     if (header.codec == BLOCK_CODEC_NONE && header.raw_bytes != header.payload_bytes)
         return STATUS_INVALID;
     if (header.index == UINT64_MAX || header.base > UINT64_MAX - header.index)
+        return STATUS_INVALID;
+    if (header.older_carrier > header.index || header.newer_carrier > header.older_carrier ||
+        (header.codec == BLOCK_CODEC_DICTIONARY && header.newer_carrier == 0))
         return STATUS_INVALID;
     *out = header;
     return STATUS_OK;

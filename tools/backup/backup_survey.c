@@ -4,11 +4,10 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "base/checksum.h"
-#include "base/compress.h"
 #include "base/text.h"
 #include "compute/shard/core/retention/hold.h"
 #include "compute/shard/core/state/timers/timer_fold.h"
+#include "net/proto/block_payload.h"
 #include "tools/admin/admin_progress.h"
 #include "tools/backup/backup_manifest.h"
 
@@ -17,7 +16,7 @@
 struct reading {
     const struct backup_dir *dir;
     struct backup_survey *survey;
-    struct compress *compress;
+    struct block_payload_decoder decoder;
     uint8_t *raw; /* BLOCK_RAW_BYTES_MAX */
     struct admin_progress progress;
     uint64_t done_bytes, total_bytes; /* of the pieces that were read, and of all */
@@ -114,18 +113,6 @@ static void fold(struct reading *reading, const struct block_header *header, str
     shard_state_init(state, reading->dir->admin->mem, true);
 }
 
-static MUST_USE enum status unpack(
-    struct reading *reading, const struct backup_dir_file *file, struct bytes *raw)
-{
-    *raw = bytes_after(file->block, BLOCK_HEADER_BYTES);
-    if (file->header.codec != BLOCK_CODEC_NONE) {
-        TRY(compress_decode(reading->compress, *raw, reading->raw, file->header.raw_bytes));
-        *raw = bytes_make(reading->raw, file->header.raw_bytes);
-    }
-    return crc32c(0, raw->base, raw->size_bytes) == file->header.raw_crc ? STATUS_OK
-                                                                         : STATUS_CORRUPT;
-}
-
 /* *is_in_run: it follows the block that was taken last, in the log and in the file. */
 static MUST_USE enum status take_block(
     struct reading *reading, uint32_t at, const struct backup_dir_file *file, bool *is_in_run)
@@ -133,14 +120,20 @@ static MUST_USE enum status take_block(
     const struct catalog_piece *piece = &reading->dir->catalog.pieces[at];
     struct backup_survey *survey = reading->survey;
     uint64_t position = piece->base + file->header.index;
-    struct bytes raw;
+    struct bytes raw = bytes_make(reading->raw, file->header.raw_bytes);
 
     if (file->header.index >= piece->end)
         return STATUS_CORRUPT;
     if (position < reading->position)
         return STATUS_OK; /* trimmed */
-    TRY(unpack(reading, file, &raw));
-    TRY(count_records(reading->log, raw));
+    enum status status =
+        block_payload_decode(&reading->decoder, &file->header, file->block, reading->raw);
+    /* The carriers of its dictionary are missing too, so an owner will take it for lost. */
+    bool is_lost = status == STATUS_NOT_FOUND;
+    if (!is_lost) {
+        TRY(status);
+        TRY(count_records(reading->log, raw));
+    }
     *is_in_run = *is_in_run && position == reading->position;
     miss(reading, at, position);
     if (!*is_in_run)
@@ -149,7 +142,9 @@ static MUST_USE enum status take_block(
                              .piece = at });
     *is_in_run = true;
     survey->runs[survey->run_count - 1].count++;
-    if (position >= reading->fold_from)
+    survey->damaged_block_count += is_lost && survey->is_damaged[at];
+    reading->has_gap |= is_lost && position >= reading->fold_from;
+    if (position >= reading->fold_from && !is_lost)
         fold(reading, &file->header, raw);
     reading->position++;
     return STATUS_OK;
@@ -241,7 +236,7 @@ int backup_survey_take(const struct backup_dir *dir, struct backup_survey *out)
     struct mem *mem = dir->admin->mem;
     struct reading reading = { .dir = dir,
         .survey = out,
-        .compress = compress_create(mem),
+        .decoder = { .mem = mem, .compress = compress_create(mem) },
         .raw = (uint8_t *)mem_realloc(mem, NULL, BLOCK_RAW_BYTES_MAX) };
     uint32_t first = 0;
     int code = ADMIN_DONE;
@@ -259,7 +254,8 @@ int backup_survey_take(const struct backup_dir *dir, struct backup_survey *out)
     }
     admin_progress_end(&reading.progress);
     mem_free(mem, reading.raw);
-    compress_destroy(reading.compress);
+    compress_dictionary_unref(reading.decoder.dictionary);
+    compress_destroy(reading.decoder.compress);
     return code;
 }
 

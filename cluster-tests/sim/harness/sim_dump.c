@@ -1,10 +1,10 @@
 /* What every replica holds at the end, read block by block through the storage nodes' own port. */
 #include "base/checksum.h"
-#include "base/compress.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_bill.h"
 #include "cluster-tests/sim/harness/sim_client.h"
 #include "cluster-tests/sim/harness/sim_operator.h"
+#include "net/proto/block_payload.h"
 #include "net/proto/record.h"
 
 #define MS          1000000ull
@@ -17,7 +17,7 @@ struct dump {
     struct sim_operator *op;
     struct history *history;
     struct sim_bill *bill;
-    struct compress *compress;
+    struct block_payload_decoder decoder;
     struct arena arena;
     uint32_t replica;
     uint64_t asked; /* the attempt id of the DELIVERY that comes next */
@@ -190,15 +190,18 @@ static size_t dump_block(struct dump *dump, struct bytes rest)
 
     if (block_verify(rest, &header, &block_bytes) != STATUS_OK)
         return 0;
-    struct bytes payload = bytes_make(rest.base + BLOCK_HEADER_BYTES, header.payload_bytes);
     dump->op->blocks_read++;
-    if (header.codec == BLOCK_CODEC_NONE) {
-        dump_records(dump, &header, payload);
-        return block_bytes;
-    }
     uint8_t *raw = (uint8_t *)mem_alloc(mem, header.raw_bytes + 1);
-    if (compress_decode(dump->compress, payload, raw, header.raw_bytes) == STATUS_OK)
+    enum status status = block_payload_decode(&dump->decoder, &header, rest, raw);
+    if (status == STATUS_OK)
         dump_records(dump, &header, bytes_make(raw, header.raw_bytes));
+    if (header.codec == BLOCK_CODEC_DICTIONARY) {
+        if (status != STATUS_OK)
+            dump->op->dictionary_fault = "the log lacks the dictionary of a block";
+        if (header.older_carrier == header.newer_carrier ||
+            header.lac <= header.index - header.newer_carrier)
+            dump->op->dictionary_fault = "a block uses a dictionary without two durable carriers";
+    }
     mem_free(mem, raw);
     return block_bytes;
 }
@@ -289,9 +292,10 @@ static void dump_segment(struct dump *dump, const struct meta_segment *segment)
 void sim_operator_dump(struct sim_operator *op, struct history *history, struct sim_bill *bill)
 {
     struct mem *mem = op->world->operator_env->mem;
-    struct dump dump = {
-        .op = op, .history = history, .bill = bill, .compress = compress_create(mem)
-    };
+    struct dump dump = { .op = op,
+        .history = history,
+        .bill = bill,
+        .decoder = { .mem = mem, .compress = compress_create(mem) } };
 
     arena_init(&dump.arena, mem, ARENA_BYTES);
     for (uint32_t i = 0; i < op->segment_count; i++) {
@@ -299,5 +303,6 @@ void sim_operator_dump(struct sim_operator *op, struct history *history, struct 
             dump_segment(&dump, &op->segments[i]);
     }
     arena_deinit(&dump.arena);
-    compress_destroy(dump.compress);
+    compress_dictionary_unref(dump.decoder.dictionary);
+    compress_destroy(dump.decoder.compress);
 }

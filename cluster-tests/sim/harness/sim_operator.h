@@ -63,6 +63,7 @@ struct sim_operator {
     struct uuid liar;                     /* whose disk lied, or none: it keeps no promise */
     bool wants_all;                       /* of a segment's copies whole, not a quorum */
     uint64_t blocks_read, segments_short; /* closed ones with too few whole copies */
+    const char *dictionary_fault;         /* NULL: none */
     char shortage[200];
     uint64_t batches_split; /* blocks that end inside a classic batch */
 };

@@ -491,6 +491,8 @@ static void judge(struct run *run)
         fail(run, SIM_WRONG, "a shard was rolled %u times", run->op.rolls_most);
     if (run->op.segments_short > 0)
         fail(run, SIM_WRONG, "fewer than a quorum of whole copies: %s", run->op.shortage);
+    if (run->op.dictionary_fault != NULL)
+        fail(run, SIM_WRONG, "%s", run->op.dictionary_fault);
     if (run->op.batches_split > 0)
         fail(run, SIM_WRONG, "a batch is split between two blocks");
     if (env_sim_log_errors(run->world.sim) > 0)

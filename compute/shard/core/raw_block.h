@@ -24,6 +24,7 @@ struct raw_block {
     uint32_t message_count;
     uint32_t paced_count; /* of shard_pace.c: messages of it in answers that wait */
     bool is_cut;          /* the next block belongs to the same group (core_cut.h) */
+    bool has_removal;     /* it deletes messages, so no dictionary may keep their bytes */
 
     /* private */
     struct mem *mem;

@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 
 #define COMPRESS_BYTES_MIN 512 /* below it zstd's tables cost microseconds, for a few bytes */
+#define GROWTH_BYTES 256 /* by which zstd can enlarge a small block */
 
 void block_pack_pool_deinit(struct block_pack_pool *pool)
 {
@@ -27,24 +28,32 @@ void block_pack_return(struct block_pack_pool *pool, struct compress *compress)
 
 static void pack_one(struct block_pack *pack, struct compress *compress)
 {
-    size_t used_bytes = pack->raw.size_bytes; /* longer than raw is no gain */
+    size_t head_bytes = pack->carried.size_bytes;
+    /* Longer than raw is no gain, but a carrier has no other form. */
+    size_t capacity_bytes = head_bytes + pack->raw.size_bytes + (head_bytes > 0 ? GROWTH_BYTES : 0);
+    size_t used_bytes = capacity_bytes - head_bytes;
     enum status status = STATUS_TOO_LARGE;
 
     ASSERT(pack->raw.size_bytes > 0);
     ASSERT(pack->raw.size_bytes <= BLOCK_RAW_BYTES_MAX);
-    pack->frame =
-        (uint8_t *)mem_realloc(pack->mem, NULL, BLOCK_HEADER_BYTES + pack->raw.size_bytes);
+    pack->frame = (uint8_t *)mem_realloc(pack->mem, NULL, BLOCK_HEADER_BYTES + capacity_bytes);
     uint8_t *payload = pack->frame + BLOCK_HEADER_BYTES;
-    if (pack->raw.size_bytes >= COMPRESS_BYTES_MIN)
-        status = compress_encode(compress, pack->raw, payload, &used_bytes);
-    if (status == STATUS_OK && used_bytes < pack->raw.size_bytes) {
-        pack->codec = BLOCK_CODEC_ZSTD;
+    if (pack->raw.size_bytes >= COMPRESS_BYTES_MIN || pack->dictionary != NULL)
+        status = compress_encode_with(
+            compress, pack->dictionary, pack->raw, payload + head_bytes, &used_bytes);
+    if (head_bytes > 0) {
+        ASSERT(status == STATUS_OK);
+        pack->codec = BLOCK_CODEC_CARRIER;
+        memcpy(payload, pack->carried.base, head_bytes);
+        used_bytes += head_bytes;
+    } else if (status == STATUS_OK && used_bytes < pack->raw.size_bytes) {
+        pack->codec = pack->dictionary != NULL ? BLOCK_CODEC_DICTIONARY : BLOCK_CODEC_ZSTD;
     } else {
         pack->codec = BLOCK_CODEC_NONE;
         used_bytes = pack->raw.size_bytes;
         memcpy(payload, pack->raw.base, used_bytes);
     }
-    if (used_bytes < pack->raw.size_bytes / 4 * 3)
+    if (used_bytes < capacity_bytes / 4 * 3)
         pack->frame =
             (uint8_t *)mem_realloc(pack->mem, pack->frame, BLOCK_HEADER_BYTES + used_bytes);
     pack->payload_bytes = (uint32_t)used_bytes;
@@ -80,18 +89,11 @@ static enum status unpack_one(struct block_unpack *unpack, struct bytes *rest)
     if (!segment_equal(header.segment, unpack->segment) || header.base != unpack->base ||
         header.index != index || !is_chained(unpack, &header))
         return STATUS_CORRUPT;
-    const uint8_t *payload = rest->base + BLOCK_HEADER_BYTES;
     uint8_t *raw = (uint8_t *)mem_realloc(unpack->mem, NULL, u64_max(header.raw_bytes, 1));
-    enum status status = STATUS_OK;
-    if (header.codec == BLOCK_CODEC_ZSTD)
-        status = compress_decode(
-            unpack->compress, bytes_make(payload, header.payload_bytes), raw, header.raw_bytes);
-    else if (header.payload_bytes == header.raw_bytes)
-        memcpy(raw, payload, header.raw_bytes);
-    else
-        status = STATUS_CORRUPT;
-    if (status == STATUS_OK && crc32c(0, raw, header.raw_bytes) != header.raw_crc)
-        status = STATUS_CORRUPT;
+    struct block_payload_decoder decoder = { unpack->mem, unpack->compress, unpack->dictionary };
+    enum status status = block_payload_decode(&decoder, &header, *rest, raw);
+
+    unpack->dictionary = decoder.dictionary;
     if (status != STATUS_OK) {
         mem_free(unpack->mem, raw);
         return status;

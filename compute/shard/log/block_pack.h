@@ -2,9 +2,8 @@
  * keeps zstd's contexts: one job has one at a time. */
 #pragma once
 
-#include "base/compress.h"
 #include "compute/shard/core/raw_block.h"
-#include "net/proto/block.h"
+#include "net/proto/block_payload.h"
 
 struct block_pack_pool {
     struct mem *mem; /* in; the rest is zero at first */
@@ -18,15 +17,17 @@ void block_pack_return(struct block_pack_pool *pool, struct compress *compress);
 
 /* raw -> frame with BLOCK_HEADER_BYTES of space in front of the payload. */
 struct block_pack {
-    struct compress *compress; /* in */
-    struct mem *mem;           /* in */
-    struct bytes raw;          /* in */
-    struct block_pack *next;   /* in: NULL, or packed in the same job with this one's `compress` */
-    uint8_t *frame;            /* out: mem_free() it */
-    uint8_t codec;             /* out */
-    uint32_t payload_bytes;    /* out */
-    uint32_t payload_crc;      /* out */
-    uint32_t raw_crc;          /* out */
+    struct compress *compress;              /* in */
+    struct mem *mem;                        /* in */
+    struct bytes raw;                       /* in */
+    struct compress_dictionary *dictionary; /* in: NULL, or borrowed while it runs */
+    struct bytes carried;    /* in: with a dictionary: the start of a carrier's payload, or empty */
+    struct block_pack *next; /* in: NULL, or packed in the same job with this one's `compress` */
+    uint8_t *frame;          /* out: mem_free() it */
+    uint8_t codec;           /* out */
+    uint32_t payload_bytes;  /* out */
+    uint32_t payload_crc;    /* out */
+    uint32_t raw_crc;        /* out */
 };
 void block_pack_run(void *pack);
 
@@ -39,11 +40,12 @@ struct block_unpacked {
     struct raw_block *block;
 };
 struct block_unpack {
-    struct compress *compress; /* in */
-    struct mem *mem;           /* in */
-    struct bytes blocks;       /* in */
-    uint32_t count_max;        /* in: how many are there */
-    uint64_t raw_bytes_max;    /* in */
+    struct compress *compress;              /* in */
+    struct mem *mem;                        /* in */
+    struct bytes blocks;                    /* in */
+    struct compress_dictionary *dictionary; /* in and out: as in struct block_payload_decoder */
+    uint32_t count_max;                     /* in: how many are there */
+    uint64_t raw_bytes_max;                 /* in */
     struct segment_id segment; /* in: they must be of it, from `index` on, with this base */
     uint64_t index;
     uint64_t base;
@@ -52,6 +54,8 @@ struct block_unpack {
     bool is_indexed; /* in: each becomes a raw_block, while it is in the worker's cache */
     uint32_t count;  /* out */
     struct block_unpacked *out; /* out: BLOCK_UNPACK_MAX of them, made by the caller */
-    enum status status; /* out: CORRUPT, VERSION, INVALID: of the block behind the count-th */
+    /* out: of the block behind the count-th: CORRUPT, VERSION, INVALID, or NOT_FOUND if it needs
+     * another dictionary. */
+    enum status status;
 };
 void block_pack_unpack_run(void *unpack);

@@ -26,6 +26,7 @@ static void free_if_over(struct log_block *block, struct mem *mem)
 {
     if (!block->is_dropped || block->lent_count > 0)
         return;
+    compress_dictionary_unref(block->pack.dictionary); /* if it was never packed */
     mem_free(mem, block->pack.frame);
     mem_free(mem, block);
 }

@@ -17,7 +17,8 @@ struct log_block {
     bool is_durable;
     uint8_t ticket; /* of its append round */
     uint32_t chain_before;
-    struct bytes frame; /* header and payload; empty until it has its header */
+    uint32_t dictionary; /* the id of the one that it was packed with; 0: none */
+    struct bytes frame;  /* header and payload; empty until it has its header */
     struct log_block *prev, *next;
 
     /* private */

@@ -11,6 +11,7 @@
 #define ABSENT_ROUNDS     10u
 #define BUSY_ROUNDS       20u /* a second in which a busy replica is preferred to a silent one */
 #define CONFIRM_LOOKS     32u /* over a second; then a reader with `attempt_max` gives up */
+#define MISSING_MS 1000u /* Then it looks again for carriers, which a repair may have restored. */
 
 enum reader_state { IDLE, CALLING, WAITING, UNPACKING, SETTLING };
 
@@ -25,15 +26,22 @@ static const struct sm_state reader_states[] = {
 static void read_call(struct log_reader *reader);
 static bool choose_segment(struct log_reader *reader);
 
-void log_reader_init(struct log_reader *reader)
+static void reader_init(struct log_reader *reader, uint32_t block_count)
 {
     sm_init(&reader->sm, reader_states, ARRAY_COUNT(reader_states), IDLE);
     memset(&reader->timer, 0, sizeof(reader->timer));
     reader->blocks = (struct block_unpacked *)mem_alloc(
-        reader->env->mem, BLOCK_UNPACK_MAX * sizeof(reader->blocks[0]));
+        reader->env->mem, block_count * sizeof(reader->blocks[0]));
     reader->bytes = NULL;
     reader->count = 0;
-    reader->is_cancelled = false;
+    reader->is_cancelled = reader->reads_carriers = false;
+    reader->carrier = NULL;
+    reader->missing.until_ms = 0;
+}
+
+void log_reader_init(struct log_reader *reader)
+{
+    reader_init(reader, BLOCK_UNPACK_MAX);
 }
 
 /* What the caller of the last read did not take. */
@@ -47,12 +55,20 @@ static void blocks_drop(struct log_reader *reader)
     reader->count = 0;
 }
 
-void log_reader_deinit(struct log_reader *reader)
+static void reader_deinit(struct log_reader *reader)
 {
     ASSERT(reader->sm.now == IDLE);
     env_timer_stop(reader->env, &reader->timer);
     blocks_drop(reader);
     mem_free(reader->env->mem, reader->blocks);
+}
+
+void log_reader_deinit(struct log_reader *reader)
+{
+    if (reader->carrier != NULL)
+        reader_deinit(reader->carrier);
+    mem_free(reader->env->mem, reader->carrier);
+    reader_deinit(reader);
 }
 
 bool log_reader_is_idle(const struct log_reader *reader)
@@ -134,7 +150,7 @@ static bool is_absent(const struct log_reader *reader, enum status status)
 /* An empty block stands in for one that was given up. */
 static enum status lost(struct log_reader *reader)
 {
-    if (!is_given_up(reader))
+    if (!is_given_up(reader) && !reader->is_carrier_given_up)
         return STATUS_CORRUPT;
     reader->blocks[0] =
         (struct block_unpacked){ .header = { .segment = reader->segment.id,
@@ -227,6 +243,104 @@ static void failed(struct log_reader *reader, enum status status)
     env_timer_after_ms(reader->env, &reader->timer, is_round_over ? RETRY_MS : 0, on_timer);
 }
 
+static void read_carrier(struct log_reader *reader);
+
+static void on_carrier(struct log_reader *carrier)
+{
+    struct log_reader *reader = (struct log_reader *)carrier->context;
+    bool is_read = carrier->status == STATUS_OK && !carrier->is_lost;
+    bool is_carrier = is_read && carrier->blocks[0].header.codec == BLOCK_CODEC_CARRIER &&
+                      carrier->blocks[0].header.dictionary == reader->first.dictionary;
+
+    blocks_drop(carrier);
+    if (reader->is_cancelled) {
+        settle(reader, STATUS_CANCELLED);
+        return;
+    }
+    if (is_carrier) { /* The cache has its dictionary now. */
+        reader->is_carrier_given_up = false;
+        read_call(reader);
+        return;
+    }
+    if (carrier->status == STATUS_OK || carrier->status == STATUS_CORRUPT)
+        reader->carriers_missing |= (uint8_t)(1u << reader->carrier_turn % 2);
+    reader->is_carrier_given_up |= carrier->is_lost;
+    reader->carrier_turn++;
+    read_carrier(reader);
+}
+
+/* No carrier has answered. */
+static void lack_dictionary(struct log_reader *reader)
+{
+    bool is_late = reader->give_up_ms != 0 && env_now_ms(reader->env) >= reader->give_up_ms;
+
+    (void)follow(reader);
+    if (reader->carriers_missing == 3 && !reader->is_hint) {
+        reader->missing.newer_position = reader->position - reader->first.newer_carrier;
+        reader->missing.until_ms = env_now_ms(reader->env) + MISSING_MS;
+        reader->missing.is_given_up = reader->is_carrier_given_up;
+        settle(reader, lost(reader));
+        return;
+    }
+    reader->is_carrier_given_up = false;
+    if (reader->is_hint || reader->attempt_max > 0 || is_late)
+        settle(reader, STATUS_UNAVAILABLE);
+    else
+        env_timer_after_ms(reader->env, &reader->timer, RETRY_MS, on_timer);
+}
+
+/* Each carrier first gets one attempt at each replica, and then as many as it takes to be sure. */
+static void read_carrier(struct log_reader *reader)
+{
+    uint32_t quick_count = reader->segment.replica_count;
+    uint32_t sure_count = reader->attempt_max > 0 ? reader->attempt_max : BUSY_ROUNDS * quick_count;
+    uint8_t turn_count = reader->is_hint || sure_count <= quick_count ? 2 : 4;
+
+    while (reader->carrier_turn < turn_count &&
+           (reader->carriers_missing >> reader->carrier_turn % 2 & 1) != 0)
+        reader->carrier_turn++;
+    if (reader->carrier_turn == turn_count) {
+        lack_dictionary(reader);
+        return;
+    }
+    struct log_reader *carrier = reader->carrier;
+    carrier->position = reader->position - (reader->carrier_turn % 2 == 0
+                                                   ? reader->first.newer_carrier
+                                                   : reader->first.older_carrier);
+    carrier->attempt_max = reader->carrier_turn < 2 ? quick_count : sure_count;
+    carrier->give_up_ms = reader->give_up_ms;
+    carrier->is_quiet = reader->is_quiet || reader->carrier_turn < 2;
+    carrier->is_hint = reader->is_hint;
+    carrier->skips_confirmation = reader->skips_confirmation;
+    log_reader_read(carrier);
+}
+
+static void seek_dictionary(struct log_reader *reader)
+{
+    if (reader->carrier == NULL) {
+        reader->carrier = (struct log_reader *)mem_alloc(reader->env->mem, sizeof(*reader));
+        *reader->carrier = (struct log_reader){ .env = reader->env,
+            .link = reader->link,
+            .segments = reader->segments,
+            .inline_bytes = UINT32_MAX, /* a carrier is small */
+            .bytes_max = 1,
+            .is_one_block = true,
+            .done = on_carrier,
+            .context = reader };
+        reader_init(reader->carrier, 1);
+        reader->carrier->reads_carriers = true;
+    }
+    sm_move(&reader->sm, WAITING);
+    if (!reader->is_hint && env_now_ms(reader->env) < reader->missing.until_ms &&
+        reader->missing.newer_position == reader->position - reader->first.newer_carrier) {
+        reader->is_carrier_given_up = reader->missing.is_given_up;
+        settle(reader, lost(reader));
+        return;
+    }
+    reader->carrier_turn = reader->carriers_missing = 0;
+    read_carrier(reader);
+}
+
 static uint64_t raw_bytes_max(const struct log_reader *reader)
 {
     return reader->raw_bytes_max == 0 ? LOG_READER_RAW_BYTES_MAX
@@ -244,6 +358,8 @@ static bool wants_more(const struct log_reader *reader)
 static void unpacked(struct log_reader *reader)
 {
     block_pack_return(&reader->link->pool, reader->unpack.compress);
+    dictionary_cache_put(
+        &reader->link->dictionaries, reader->segment.id, reader->unpack.dictionary);
     mem_free(reader->env->mem, reader->bytes);
     reader->bytes = NULL;
     for (uint32_t i = 0; i < reader->unpack.count; i++) {
@@ -256,8 +372,12 @@ static void unpacked(struct log_reader *reader)
         reader->stored_bytes += BLOCK_HEADER_BYTES + (uint64_t)header->payload_bytes;
         reader->raw_bytes += header->raw_bytes;
     }
-    if (reader->unpack.count == 0)
-        failed(reader, reader->unpack.status == STATUS_OK ? STATUS_CORRUPT : reader->unpack.status);
+    enum status status = reader->unpack.status;
+    if (status == STATUS_NOT_FOUND && reader->count == 0 && !reader->reads_carriers &&
+        !reader->is_cancelled)
+        seek_dictionary(reader);
+    else if (reader->unpack.count == 0)
+        failed(reader, status == STATUS_OK || status == STATUS_NOT_FOUND ? STATUS_CORRUPT : status);
     else if (wants_more(reader) && choose_segment(reader))
         read_call(reader);
     else
@@ -295,6 +415,9 @@ static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
     else if (reader->segment.state == META_SEGMENT_SEALED) /* truncation is logical */
         reader->unpack.count_max =
             (uint32_t)u64_min(result.count, reader->segment.length - reader->unpack.index);
+    if (block_header_decode(result.blocks, &reader->first) == STATUS_OK)
+        reader->unpack.dictionary = dictionary_cache_get(
+            &reader->link->dictionaries, reader->segment.id, reader->first.dictionary);
     reader->unpack.compress = block_pack_take(&reader->link->pool);
     return STATUS_OK;
 }
@@ -428,7 +551,7 @@ static void read_begin(struct log_reader *reader)
     reader->is_cancelled = false;
     reader->attempt_count = 0;
     reader->corrupt = 0;
-    reader->is_lost = reader->has_met_overload = false;
+    reader->is_lost = reader->has_met_overload = reader->is_carrier_given_up = false;
     reader->stored_bytes = reader->raw_bytes = 0;
     if (!choose_segment(reader))
         settle(reader, STATUS_NOT_FOUND);
@@ -470,6 +593,8 @@ void log_reader_cancel(struct log_reader *reader)
     if (reader->sm.now == CALLING) {
         rpc_peers_cancel(reader->link->peers, &reader->call);
         settle(reader, STATUS_CANCELLED);
+    } else if (reader->carrier != NULL && !log_reader_is_idle(reader->carrier)) {
+        log_reader_cancel(reader->carrier);
     } else if (reader->sm.now == WAITING) {
         env_timer_stop(reader->env, &reader->timer);
         settle(reader, STATUS_CANCELLED);

@@ -8,6 +8,8 @@
  *                  WAITING <---------------'
  *
  * It also WAITS for metadata to confirm the segment's replicas, before it calls a block lost.
+ * It WAITS too while a second reader gets a block's dictionary from a carrier. Without both
+ * carriers the block is CORRUPT, or lost if a person has given up one of them.
  * A list of positions takes one call for each segment, or one for each block before FORMAT_READS.
  * The reader then goes from UNPACKING to CALLING again. Only the list's first block is retried.
  * An end without blocks (given up, cancelled, no segment) passes SETTLING: done is deferred.
@@ -69,7 +71,18 @@ struct log_reader {
     struct env_timer timer;
     struct env_req work;
     struct block_unpack unpack;
-    uint8_t *bytes; /* the answer, while a worker reads it */
+    uint8_t *bytes;             /* the answer, while a worker reads it */
+    struct block_header first;  /* of the answer's first block */
+    struct log_reader *carrier; /* owned: it reads carriers; NULL until one is needed */
+    bool reads_carriers;        /* this is such a reader */
+    uint8_t carrier_turn;
+    uint8_t carriers_missing; /* as bits: the newer and the older one */
+    bool is_carrier_given_up;
+    /* The last pair of carriers that no replica had. Thousands of blocks can name it. */
+    struct {
+        uint64_t newer_position, until_ms;
+        bool is_given_up;
+    } missing;
 };
 
 /* The fields marked "once" are set. */

@@ -16,6 +16,8 @@ static void pump(struct shard_log *log);
 static void on_rests_idle(struct log_rests *rests);
 static void on_link_flush(struct storage_link_follower *follower);
 
+static void on_trained(struct log_dictionary *dictionary);
+
 void shard_log_init(struct shard_log *log, const struct shard_log_options *options)
 {
     *log = (struct shard_log){ .options = *options, .is_held = true };
@@ -24,6 +26,9 @@ void shard_log_init(struct shard_log *log, const struct shard_log_options *optio
         .link = options->link,
         .owner = options->owner,
         .on_idle = on_rests_idle };
+    log->dictionary = (struct log_dictionary){
+        .link = options->link, .segment_bytes = options->segment_bytes, .on_trained = on_trained
+    };
 }
 
 static uint64_t block_index(const struct shard_log *log, const struct log_block *block)
@@ -42,6 +47,8 @@ static void block_drop(struct shard_log *log, struct log_block *block)
 void shard_log_deinit(struct shard_log *log)
 {
     ASSERT(log->inflight_count == 0);
+    ASSERT(!log->dictionary.is_working);
+    log_dictionary_retire(&log->dictionary);
     storage_link_unfollow(log->options.link, &log->follower);
     env_timer_stop(log->options.env, &log->timer);
     while (log->blocks != NULL)
@@ -117,8 +124,14 @@ static void over(struct shard_log *log, enum status reason)
 
 static void idle_check(struct shard_log *log)
 {
-    if (log->is_closing && log->inflight_count == 0 && log->rests.inflight_count == 0)
+    if (log->is_closing && log->inflight_count == 0 && log->rests.inflight_count == 0 &&
+        !log->dictionary.is_working)
         log->options.on_idle(log);
+}
+
+static void on_trained(struct log_dictionary *dictionary)
+{
+    idle_check(CONTAINER_OF(dictionary, struct shard_log, dictionary));
 }
 
 static void on_rests_idle(struct log_rests *rests)
@@ -425,6 +438,7 @@ static void seal_headers(struct shard_log *log)
         struct log_tail_event sent = { .kind = LOG_TAIL_SENT, .count = header.index + 1 };
 
         ASSERT(header.index == log->tail.sent_count);
+        log_dictionary_place(&log->dictionary, block, &header);
         log->chain = log_block_seal(block, &header, log->chain);
         (void)log_tail_step(&log->tail, &sent);
         log->segment_bytes += block->frame.size_bytes;
@@ -491,8 +505,11 @@ static void pack_done(struct log_block *first)
 {
     block_pack_return(&first->log->options.link->pool, first->pack.compress);
     first->pack.compress = NULL;
-    for (struct block_pack *pack = &first->pack; pack != NULL; pack = pack->next)
+    for (struct block_pack *pack = &first->pack; pack != NULL; pack = pack->next) {
         CONTAINER_OF(pack, struct log_block, pack)->is_packed = true;
+        compress_dictionary_unref(pack->dictionary);
+        pack->dictionary = NULL;
+    }
 }
 
 static void on_packed(struct env_req *req)
@@ -547,7 +564,9 @@ void shard_log_push(struct shard_log *log, struct raw_block *raw)
     block->raw = raw;
     block->log = log;
     block->pack = (struct block_pack){ .mem = log->options.env->mem,
-        .raw = bytes_make(raw->raw, raw->raw_bytes) };
+        .raw = bytes_make(raw->raw, raw->raw_bytes),
+        .dictionary = log_dictionary_push(&log->dictionary, raw) };
+    block->dictionary = compress_dictionary_id(block->pack.dictionary);
     DL_APPEND(log->blocks, block);
     if (log->unsent == NULL)
         log->unsent = block;
@@ -575,6 +594,7 @@ void shard_log_open(struct shard_log *log, const struct meta_segment *segment)
 {
     ASSERT(shard_log_is_settled(log));
     leave_segment(log);
+    log_dictionary_retire(&log->dictionary);
     ASSERT(log->unsent == NULL || log->unsent->raw->position == segment->base);
     log->segment = *segment;
     log->chain = 0;

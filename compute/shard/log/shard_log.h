@@ -14,6 +14,7 @@
 #pragma once
 
 #include "base/env.h"
+#include "compute/shard/log/log_dictionary.h"
 #include "compute/shard/log/log_rest.h"
 #include "compute/shard/log/core/log_tail.h"
 #include "compute/shard/core/raw_block.h"
@@ -30,6 +31,7 @@ struct shard_log_options {
     struct owner_id owner;
     uint8_t ack_quorum;
     uint32_t compress_inline_bytes;
+    uint64_t segment_bytes;  /* as in struct log_dictionary */
     uint64_t ring_bytes_max; /* of blocks that only slow replicas lack, sealed segments' too */
     /* Everything below log position `durable` is on the ack quorum; `raw_bytes` are new. */
     void (*on_durable)(struct shard_log *log, uint64_t durable, uint64_t raw_bytes);
@@ -85,6 +87,7 @@ struct shard_log {
     struct log_block *unsent; /* the first without a header */
     struct log_block *group;  /* the first of a group whose last block has not been pushed yet */
     struct log_rests rests;   /* of segments before this one */
+    struct log_dictionary dictionary;
     struct env_timer timer;
     uint64_t timer_at_ns;    /* 0: off */
     uint64_t announce_at_ns; /* 0: not */

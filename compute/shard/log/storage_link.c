@@ -53,6 +53,7 @@ void storage_link_destroy(struct storage_link *link)
         mem_free(link->env->mem, node);
     }
     block_pack_pool_deinit(&link->pool);
+    dictionary_cache_clear(&link->dictionaries);
     mem_free(link->env->mem, link->buffer);
     mem_free(link->env->mem, link);
 }

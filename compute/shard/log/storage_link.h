@@ -6,6 +6,7 @@
 
 #include "compute/shard/log/block_pack.h"
 #include "compute/shard/log/core/append_rounds.h"
+#include "compute/shard/log/dictionary_cache.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/storage_rpc.h"
 #include "net/rpc/rpc_peers.h"
@@ -41,6 +42,9 @@ struct storage_link {
     const uint32_t *format;  /* the cluster's, as it rises; borrowed; NULL: the first */
     bool has_bucket;         /* also while it is being detached */
     struct block_pack_pool pool;
+    struct dictionary_cache dictionaries;
+    uint32_t dictionary_count;              /* of log_dictionary.h: shards that have or make one */
+    uint64_t trained_count, declined_count; /* the same: dictionaries, and refusals at the limit */
 
     /* private */
     struct link_node *nodes;

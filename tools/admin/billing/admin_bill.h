@@ -4,7 +4,7 @@
 
 #include "tools/admin/admin_kind.h"
 
-struct compress;
+struct block_payload_decoder;
 
 /* One instance's books. */
 struct admin_bill {
@@ -18,9 +18,9 @@ struct admin_bill {
 
     struct ledger_hour hour; /* the one that is looked at */
     bool is_closed;
-    uint32_t silent_count;     /* of one that is not: shards whose owners said nothing */
-    struct rate_bill draft;    /* ... and what it would cost if it closed now */
-    struct compress *compress; /* of a replay */
+    uint32_t silent_count;  /* of one that is not: shards whose owners said nothing */
+    struct rate_bill draft; /* ... and what it would cost if it closed now */
+    struct block_payload_decoder *decoder; /* during a replay */
 };
 
 /* Visits the rows of the ledger; they live as long as `meta`. */

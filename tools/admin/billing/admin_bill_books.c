@@ -3,9 +3,9 @@
  * blocks that storage nodes hold. */
 #include <inttypes.h>
 
-#include "base/compress.h"
 #include "meta/billing/core/recount.h"
 #include "meta/billing/core/tallies.h"
+#include "net/proto/block_payload.h"
 #include "net/proto/sleep.h"
 #include "net/proto/storage_rpc.h"
 #include "tools/admin/billing/admin_bill.h"
@@ -291,22 +291,46 @@ static bool segment_at(
     return false;
 }
 
+static MUST_USE enum status read_blocks(struct admin_bill *bill, struct uuid node,
+    struct storage_read_request request, struct storage_read_result *out)
+{
+    uint8_t payload[64];
+    struct writer writer = writer_make(payload, sizeof(payload));
+    struct reader in;
+
+    storage_read_encode(&writer, &request);
+    TRY(node_call(bill, node, STORAGE_READ, writer_slice(&writer), &in.rest));
+    return storage_read_result_decode(&in, out);
+}
+
+/* NOT_FOUND: the decoder lacks its dictionary. */
 static enum status count_block(struct admin_bill *bill, const struct block_header *header,
     struct bytes block, struct recount_block *out)
 {
-    struct mem *mem = bill->meta->admin->mem;
-    struct bytes payload = bytes_make(block.base + BLOCK_HEADER_BYTES, header->payload_bytes);
+    uint8_t *raw = (uint8_t *)mem_alloc(bill->decoder->mem, header->raw_bytes + 1);
+    enum status status = block_payload_decode(bill->decoder, header, block, raw);
 
-    if (header->codec == BLOCK_CODEC_NONE)
-        return recount_block(payload, out);
-    if (bill->compress == NULL)
-        bill->compress = compress_create(mem);
-    uint8_t *raw = (uint8_t *)mem_alloc(mem, header->raw_bytes + 1);
-    enum status status = compress_decode(bill->compress, payload, raw, header->raw_bytes);
     if (status == STATUS_OK)
         status = recount_block(bytes_make(raw, header->raw_bytes), out);
-    mem_free(mem, raw);
+    mem_free(bill->decoder->mem, raw);
     return status;
+}
+
+/* Gives the decoder the dictionary of the block `user`, from the carrier so far before it. */
+static MUST_USE enum status read_carrier(
+    struct admin_bill *bill, struct uuid node, const struct block_header *user, uint16_t distance)
+{
+    struct storage_read_result result;
+    struct block_header header;
+    struct recount_block ignored;
+    size_t block_bytes;
+
+    TRY(read_blocks(bill, node,
+        (struct storage_read_request){ user->segment, user->index - distance, 1 }, &result));
+    TRY(block_verify(result.blocks, &header, &block_bytes));
+    if (header.codec != BLOCK_CODEC_CARRIER || header.dictionary != user->dictionary)
+        return STATUS_CORRUPT;
+    return count_block(bill, &header, result.blocks, &ignored);
 }
 
 /* One answer of a replica; *position moves over what was counted. */
@@ -318,14 +342,10 @@ static enum status read_some(struct admin_bill *bill, struct recount *recount,
     uint64_t end = segment->state == META_SEGMENT_OPEN
                        ? range->to
                        : u64_min(range->to, segment->base + segment->length);
-    uint8_t payload[64];
-    struct writer out = writer_make(payload, sizeof(payload));
+    struct uuid node = segment->replicas[replica];
     struct storage_read_result result;
-    struct reader in;
 
-    storage_read_encode(&out, &request);
-    TRY(node_call(bill, segment->replicas[replica], STORAGE_READ, writer_slice(&out), &in.rest));
-    TRY(storage_read_result_decode(&in, &result));
+    TRY(read_blocks(bill, node, request, &result));
     for (uint32_t i = 0; i < result.count && *position < end; i++) {
         struct block_header header;
         struct recount_block block;
@@ -334,7 +354,12 @@ static enum status read_some(struct admin_bill *bill, struct recount *recount,
         TRY(block_verify(result.blocks, &header, &block_bytes));
         if (!segment_equal(header.segment, segment->id) || header.base + header.index != *position)
             return STATUS_CORRUPT;
-        TRY(count_block(bill, &header, result.blocks, &block));
+        enum status status = count_block(bill, &header, result.blocks, &block);
+        if (status == STATUS_NOT_FOUND) /* The caller comes again for this block. */
+            return read_carrier(bill, node, &header, header.newer_carrier) == STATUS_OK
+                       ? STATUS_OK
+                       : read_carrier(bill, node, &header, header.older_carrier);
+        TRY(status);
         recount_add(recount, range, (*position)++, &block);
         result.blocks =
             bytes_make(result.blocks.base + block_bytes, result.blocks.size_bytes - block_bytes);
@@ -381,9 +406,16 @@ int admin_bill_replay(struct admin_bill *bill, struct rate_bill *out)
     /* A view that is newer than the ranges: an open segment may hold blocks behind its seal. */
     int code = bill->hour.range_count == 0 ? ADMIN_DONE : admin_meta_look(bill->meta, "bill");
 
-    recount_begin(&recount, bill->meta->admin->mem, &bill->hour);
+    struct mem *mem = bill->meta->admin->mem;
+    struct block_payload_decoder decoder = { .mem = mem, .compress = compress_create(mem) };
+
+    bill->decoder = &decoder;
+    recount_begin(&recount, mem, &bill->hour);
     for (uint32_t i = 0; i < bill->hour.range_count && code == ADMIN_DONE; i++)
         code = replay_range(bill, &recount, &bill->hour.ranges[i]);
     recount_end(&recount, out);
+    bill->decoder = NULL;
+    compress_dictionary_unref(decoder.dictionary);
+    compress_destroy(decoder.compress);
     return code;
 }

@@ -39,6 +39,7 @@ static void step_write(struct shard_core *core, const struct step *step)
     ASSERT(!out.failed);
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_REMOVE, .pages = writer_slice(&out) });
+    core->open->has_removal = true;
 }
 
 /* ---- one queue ------------------------------------------------------------------------------- */

@@ -645,6 +645,7 @@ void shard_core_forget(struct shard_core *core, struct topic_id topic, struct gr
         return;
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_FORGET, .forget = { topic, group } });
+    core->open->has_removal = true;
 }
 
 void shard_core_trim(struct shard_core *core, uint64_t position)

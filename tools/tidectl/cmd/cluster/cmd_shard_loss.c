@@ -129,6 +129,55 @@ static bool read_header(struct look *look, const struct shard_report_loss *loss,
     return false;
 }
 
+/* The blocks behind a loss are lost too if it has taken both carriers of their dictionary. */
+static void add_dependents(struct look *look, struct shard_report_loss *loss)
+{
+    struct block_header header, carrier;
+
+    if (loss->is_open || !read_header(look, loss, loss->end, &header) || header.newer_carrier == 0)
+        return;
+    uint64_t newer = header.index - header.newer_carrier;
+    if (read_header(look, loss, newer, &carrier) ||
+        read_header(look, loss, header.index - header.older_carrier, &carrier))
+        return;
+    for (uint64_t index = loss->end; read_header(look, loss, index, &header) &&
+        header.codec != BLOCK_CODEC_CARRIER && index - header.newer_carrier == newer; index++) {
+        if (header.codec == BLOCK_CODEC_DICTIONARY)
+            loss->end = index + 1;
+    }
+}
+
+/* Metadata accepts only the damaged part of an upload. Its dependents follow the carriers. */
+static bool is_uploaded(const struct look *look, struct segment_id id)
+{
+    ADMIN_VIEW_EACH (row, &look->meta->view, META_TABLE_SEGMENT) {
+        if (segment_equal(row->segment.id, id))
+            return row->segment.upload.id != 0;
+    }
+    return false;
+}
+
+/* An owner reports the dependents in pieces, between the blocks that need no dictionary. */
+static void add_all_dependents(struct look *look)
+{
+    struct shard_report *report = &look->report;
+    uint8_t count = 0;
+
+    for (uint8_t i = 0; i < report->loss_count; i++) {
+        const struct shard_report_loss *loss = &report->losses[i];
+        const struct shard_report_loss *last = &report->losses[count == 0 ? 0 : count - 1];
+
+        if (count > 0 && !loss->is_open && segment_equal(last->segment, loss->segment) &&
+            loss->first >= last->first && loss->end <= last->end)
+            continue;
+        report->losses[count] = *loss;
+        if (!is_uploaded(look, loss->segment))
+            add_dependents(look, &report->losses[count]);
+        count++;
+    }
+    report->loss_count = count;
+}
+
 /* When what is lost was stored, by what stands before and behind it in its segment. */
 static void look_at_times(struct look *look)
 {
@@ -363,6 +412,7 @@ static const char *wait_until_served(struct look *look)
     while (admin_pause(look->admin, AGAIN_MS, deadline_ns)) {
         if (ask(look) != STATUS_OK)
             continue;
+        add_all_dependents(look);
         if (look->report.state == SHARD_REPORT_SERVES)
             return "accepted, the shard is served";
         if (look->report.state == SHARD_REPORT_LOST && !is_same(&look->report, &accepted))
@@ -381,6 +431,7 @@ static int look_and_accept(struct look *look, const struct admin_args *args)
     if (look->report.loss_count == 0 && look->report.state != SHARD_REPORT_DIFFERS)
         ADMIN_TRY(look_at_bucket(
             look, admin_args_has(args, "timeout") ? admin_deadline_ns(admin) : UINT64_MAX));
+    add_all_dependents(look);
     look_at_times(look);
     if (!tool_is_json())
         print_losses(look);

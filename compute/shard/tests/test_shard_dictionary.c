@@ -1,0 +1,179 @@
+/* Goal: a dictionary makes small blocks smaller, and never makes a loss or a purge worse. Method:
+ * one replica, a block for each message, and a reader on a node that knows no dictionary yet. */
+#include "compute/shard/tests/shard_scene.h"
+
+#define MESSAGE_COUNT 400u
+#define SEGMENT_BYTES KIB(256)
+
+static struct scene scene;
+static bool is_read;
+
+static void open_with(uint32_t format)
+{
+    scene_open(&scene, 1, 1);
+    scene.format = format;
+    scene.limits.segment_bytes_max = SEGMENT_BYTES;
+    start_node(&scene);
+    until_serving(&scene);
+}
+
+static void begin(void)
+{
+    open_with(FORMAT_DICTIONARY);
+}
+
+static void end(void)
+{
+    scene_close(&scene);
+}
+
+/* The bodies share 400 random bytes, which only a dictionary can compress. */
+static void send_alike(uint64_t topic, uint64_t kind, uint32_t count)
+{
+    uint8_t body[420];
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct prng shared;
+
+        prng_init(&shared, kind);
+        for (size_t k = 0; k < sizeof(body); k++)
+            body[k] = (uint8_t)prng_next(k < 400 ? &shared : &scene.prng);
+        send_body(&scene, topic, 0, bytes_make(body, sizeof(body)));
+    }
+}
+
+static struct fake_replica *replica(void)
+{
+    cr_assert_eq(scene.fake->segment_count, 1);
+    return scene.fake->segments[0].replicas[0];
+}
+
+static struct block_header header_at(uint64_t index)
+{
+    const struct fake_block *block = &replica()->blocks[index];
+    struct block_header header;
+
+    cr_assert_eq(
+        block_header_decode(bytes_make(block->frame, block->size_bytes), &header), STATUS_OK);
+    return header;
+}
+
+static uint32_t count_of(enum block_codec codec)
+{
+    uint32_t count = 0;
+
+    for (uint64_t i = 0; i < replica()->stored; i++)
+        count += header_at(i).codec == codec;
+    return count;
+}
+
+static void flip(uint64_t index)
+{
+    replica()->blocks[index].frame[BLOCK_HEADER_BYTES] ^= 1;
+}
+
+static void on_read(UNUSED struct log_reader *reader)
+{
+    is_read = true;
+}
+
+/* Returns END for a block that counts as lost. */
+static enum status read_cold(uint64_t position)
+{
+    struct log_reader reader = { .env = scene.env,
+        .link = scene.link,
+        .segments = &scene.shard->segments,
+        .position = position,
+        .bytes_max = 1,
+        .is_quiet = true,
+        .done = on_read };
+
+    dictionary_cache_clear(&scene.link->dictionaries);
+    is_read = false;
+    log_reader_init(&reader);
+    log_reader_read(&reader);
+    cr_assert(env_sim_run_while_not(scene.world, &is_read, 10 * SECOND_NS));
+    enum status status = reader.is_lost ? STATUS_END : reader.status;
+    log_reader_deinit(&reader);
+    return status;
+}
+
+TestSuite(shard_dictionary, .fini = end);
+
+Test(shard_dictionary, similar_messages_take_less_space_and_a_new_owner_reads_them, .init = begin)
+{
+    send_alike(7, 1, MESSAGE_COUNT);
+    cr_expect_geq(count_of(BLOCK_CODEC_DICTIONARY), MESSAGE_COUNT * 3 / 4);
+    cr_expect_leq(scene.shard->log.payload_bytes, scene.shard->log.raw_bytes / 2);
+    crash_node(&scene);
+    start_node(&scene);
+    until_serving(&scene);
+    cr_expect_eq(messages_left(&scene), MESSAGE_COUNT);
+}
+
+Test(shard_dictionary, an_earlier_format_gets_none)
+{
+    open_with(FORMAT_DICTIONARY - 1);
+    send_alike(7, 1, MESSAGE_COUNT);
+    for (uint64_t i = 0; i < replica()->stored; i++)
+        cr_assert(header_at(i).codec <= BLOCK_CODEC_ZSTD && header_at(i).dictionary == 0);
+}
+
+Test(shard_dictionary, incompressible_messages_get_none, .init = begin)
+{
+    uint8_t body[2000];
+
+    for (uint32_t i = 0; i < 100; i++) {
+        for (size_t k = 0; k < sizeof(body); k++)
+            body[k] = (uint8_t)prng_next(&scene.prng);
+        send_body(&scene, 7, 0, bytes_make(body, sizeof(body)));
+    }
+    cr_expect_eq(count_of(BLOCK_CODEC_CARRIER), 0);
+    cr_expect_eq(scene.link->dictionary_count, 0, "it holds no memory either");
+}
+
+Test(shard_dictionary, one_lost_block_makes_no_other_unreadable, .init = begin)
+{
+    send_alike(7, 1, MESSAGE_COUNT);
+    cr_assert_geq(count_of(BLOCK_CODEC_CARRIER), 2);
+    for (uint64_t lost = 0; lost < replica()->stored; lost++) {
+        if (header_at(lost).codec != BLOCK_CODEC_CARRIER)
+            continue;
+        flip(lost);
+        for (uint64_t i = 0; i < replica()->stored; i++)
+            cr_assert_eq(read_cold(i), i == lost ? STATUS_CORRUPT : STATUS_OK);
+        flip(lost);
+    }
+}
+
+Test(shard_dictionary, without_both_carriers_a_block_waits_for_the_accepted_loss, .init = begin)
+{
+    send_alike(7, 1, MESSAGE_COUNT);
+    const struct block_header last = header_at(replica()->stored - 1);
+    struct meta_segment *row = &scene.shard->segments.segments[0].row;
+
+    cr_assert_eq(last.codec, BLOCK_CODEC_DICTIONARY);
+    flip(last.index - last.older_carrier);
+    flip(last.index - last.newer_carrier);
+    cr_expect_eq(read_cold(last.index), STATUS_CORRUPT);
+    row->lost_first = last.index - last.older_carrier;
+    row->lost_end = last.index - last.newer_carrier + 1;
+    cr_expect_eq(read_cold(last.index), STATUS_END);
+}
+
+Test(shard_dictionary, a_deletion_retires_it_at_once, .init = begin)
+{
+    send_alike(8, 1, MESSAGE_COUNT / 2);
+    uint64_t deleted_at = replica()->stored;
+    uint32_t before = header_at(deleted_at - 1).dictionary;
+
+    cr_assert_neq(before, 0);
+    shard_forget(scene.shard, (struct topic_id){ 8 }, (struct group_id){ 0 });
+    send_alike(7, 2, MESSAGE_COUNT / 2);
+    for (uint64_t i = deleted_at; i < replica()->stored; i++) {
+        const struct block_header header = header_at(i);
+
+        cr_assert(header.dictionary != before && i - header.older_carrier >= deleted_at);
+    }
+    cr_expect_neq(header_at(replica()->stored - 1).dictionary, 0, "a new one follows");
+}
