@@ -1,4 +1,4 @@
-/* Spares append rounds for records that nobody needs at once (ADR 0012).
+/* Saves append rounds by delaying the records that are not urgent (ADR 0012).
  *
  * A pull writes its offset and its usage. No response depends on the offset: after a crash the
  * consumer's next pull commits it again. A block with only such records *lingers*. It travels with

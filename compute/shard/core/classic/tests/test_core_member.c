@@ -1,4 +1,4 @@
-/* Goal: members and locks come and go by the rules of core_member.h and core_lock.h, and a new
+/* Goal: members and locks come and go by the rules of core_member.h, and a new
  * owner has them all, also from a checkpoint. Method: a shard core with its log in memory. */
 #include <criterion/criterion.h>
 
