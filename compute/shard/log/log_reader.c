@@ -36,6 +36,7 @@ static void reader_init(struct log_reader *reader, uint32_t block_count)
     reader->count = 0;
     reader->is_cancelled = reader->reads_carriers = false;
     reader->carrier = NULL;
+    reader->dictionary = NULL;
     reader->missing.until_ms = 0;
 }
 
@@ -92,6 +93,8 @@ static uint64_t next_position(const struct log_reader *reader)
 static void finish(struct log_reader *reader, enum status status)
 {
     reader->status = reader->is_cancelled ? STATUS_CANCELLED : status;
+    compress_dictionary_unref(reader->dictionary);
+    reader->dictionary = NULL;
     sm_move(&reader->sm, IDLE);
     reader->done(reader);
 }
@@ -257,7 +260,10 @@ static void on_carrier(struct log_reader *carrier)
         settle(reader, STATUS_CANCELLED);
         return;
     }
-    if (is_carrier) { /* The cache has its dictionary now. */
+    if (is_carrier) { /* Its reader has just put the dictionary into the cache. */
+        compress_dictionary_unref(reader->dictionary);
+        reader->dictionary = dictionary_cache_get(
+            &reader->link->dictionaries, reader->segment.id, reader->first.dictionary);
         reader->is_carrier_given_up = false;
         read_call(reader);
         return;
@@ -418,6 +424,8 @@ static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
     if (block_header_decode(result.blocks, &reader->first) == STATUS_OK)
         reader->unpack.dictionary = dictionary_cache_get(
             &reader->link->dictionaries, reader->segment.id, reader->first.dictionary);
+    if (reader->unpack.dictionary == NULL)
+        reader->unpack.dictionary = compress_dictionary_ref(reader->dictionary);
     reader->unpack.compress = block_pack_take(&reader->link->pool);
     return STATUS_OK;
 }

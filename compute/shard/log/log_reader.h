@@ -75,6 +75,8 @@ struct log_reader {
     struct block_header first;  /* of the answer's first block */
     struct log_reader *carrier; /* owned: it reads carriers; NULL until one is needed */
     bool reads_carriers;        /* this is such a reader */
+    /* A reference from the carrier until the read ends: many readers could evict it sooner. */
+    struct compress_dictionary *dictionary;
     uint8_t carrier_turn;
     uint8_t carriers_missing; /* as bits: the newer and the older one */
     bool is_carrier_given_up;

@@ -88,11 +88,14 @@ static enum status read_cold(uint64_t position)
         .is_quiet = true,
         .done = on_read };
 
-    dictionary_cache_clear(&scene.link->dictionaries);
     is_read = false;
+    dictionary_cache_clear(&scene.link->dictionaries);
     log_reader_init(&reader);
     log_reader_read(&reader);
-    cr_assert(env_sim_run_while_not(scene.world, &is_read, 10 * SECOND_NS));
+    for (uint32_t steps = 0; !is_read; steps++) {
+        cr_assert(steps < 100000 && env_sim_step(scene.world));
+        dictionary_cache_clear(&scene.link->dictionaries); /* as hundreds of other readers would */
+    }
     enum status status = reader.is_lost ? STATUS_END : reader.status;
     log_reader_deinit(&reader);
     return status;
