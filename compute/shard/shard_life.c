@@ -157,7 +157,8 @@ enum status shard_life_rows(struct shard *shard, const struct meta_answer *answe
                 shard->epoch = row.shard.epoch;
             if (row.shard.epoch != shard->epoch)
                 return STATUS_FENCED; /* an older request's answer: acquired again since */
-            shard->retention.meta_trim = row.shard.trim;
+            if (row.shard.trim != shard->retention.row_trim)
+                shard->retention.meta_trim = shard->retention.row_trim = row.shard.trim;
             shard->core.slept_to_ms = row.shard.sleep.kept_ms;
         }
         if (row.table != META_TABLE_SEGMENT ||

@@ -8,9 +8,13 @@
 
 void shard_linger_awaited(struct shard_linger *linger, const struct shard_waiter *waiter)
 {
-    uint64_t *end = waiter->is_patient ? &linger->patient_end : &linger->awaited_end;
+    bool may_wait = waiter->is_patient && (linger->patient_end <= linger->received_end ||
+                                              linger->patient_end == waiter->position + 1);
+    uint64_t *end = may_wait ? &linger->patient_end : &linger->awaited_end;
 
     *end = u64_max(*end, waiter->position + 1);
+    if (waiter->kind == SHARD_OP_RECEIVE)
+        linger->received_end = waiter->position + 1;
 }
 
 static bool is_of_pulls(const struct shard_core *core)

@@ -9,8 +9,9 @@
  * SHARD_PROOF_MS: a block of that time has become durable. So a deposed or stalled owner soon falls
  * silent, and a crash leaves at most that much time unbilled.
  *
- * The acknowledgement of a push consumer that has nothing else to do is confirmed only when it is
- * durable, but it waits up to SHARD_ACK_PATIENCE_MS for a round that something else begins. */
+ * A *patient* acknowledgement (core_ack.c) is confirmed only when it is durable, but it waits up to
+ * SHARD_ACK_PATIENCE_MS for a round that something else begins. Only one block waits after each
+ * delivery, because a consumer may acknowledge its messages from many queues one by one. */
 #pragma once
 
 #include "base/env.h"
@@ -25,9 +26,10 @@ struct shard_linger {
     struct env_timer timer;
 
     /* private */
-    uint64_t awaited_end; /* the last block that an operation has waited for */
-    uint64_t patient_end; /* the same for patient operations, which do not count there */
-    uint64_t end;         /* the last block that has lingered */
+    uint64_t awaited_end;  /* the last block that an operation has waited for */
+    uint64_t patient_end;  /* the same for patient operations, which do not count there */
+    uint64_t received_end; /* the last block that a receive has waited for */
+    uint64_t end;          /* the last block that has lingered */
     uint64_t until_ns;
     uint64_t proof_end; /* the block that gives the next proof; it was open at proof_ns */
     uint64_t proof_ns;

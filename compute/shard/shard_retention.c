@@ -55,6 +55,7 @@ static void on_trimmed(struct log_command *op)
     if (op->status != STATUS_OK || shard->is_closing)
         return;
     shard->retention.meta_trim = u64_max(shard->retention.meta_trim, shard->retention.trim_wanted);
+    shard->retention.row_trim = u64_max(shard->retention.row_trim, op->command.position);
     segment_map_trim(&shard->segments, shard->retention.meta_trim);
     shard_retention_count(shard);
     if (shard->sm.now == SHARD_SERVING)

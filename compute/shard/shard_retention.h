@@ -31,6 +31,7 @@ struct shard_retention {
     bool is_due;        /* to be looked at in this turn */
     bool is_crowded;    /* so many segments that it begins none by itself */
     uint64_t meta_trim; /* what meta was told, or would have been but for carriers */
+    uint64_t row_trim;  /* what the shard's row has for that */
     uint64_t scanned;   /* nothing is held below it, by a scan's durable records */
     uint64_t stuck_ns;  /* since then a trim has waited for `stuck_position`; 0: it does not */
 

@@ -8,6 +8,7 @@
 #include "net/proto/storage_rpc.h"
 #include "tools/backup/backup_cut.h"
 #include "tools/backup/backup_uploads.h"
+#include "tools/backup/core/recode.h"
 
 #define AGAIN_MS     100u
 #define APPEND_MS    30000u
@@ -179,7 +180,7 @@ static int append(struct backup_restore *restore, struct uuid node,
 
 /* The run's next blocks, as blocks of the new segment. False: the file has changed. */
 static bool batch_fill(struct backup_restore *restore, struct backup_dir_file *file,
-    struct walk *to, uint64_t length, struct storage_append_part *part)
+    struct recode *recode, struct walk *to, uint64_t length, struct storage_append_part *part)
 {
     size_t used_bytes = 0;
 
@@ -191,9 +192,11 @@ static bool batch_fill(struct backup_restore *restore, struct backup_dir_file *f
         if (backup_dir_file_next(file) != STATUS_OK ||
             file->header.base + file->header.index != to->base + to->next)
             return false;
-        memcpy(restore->buffer + used_bytes, file->block.base, file->block.size_bytes);
-        walk_rewrite(to, file->header, restore->buffer + used_bytes);
-        used_bytes += file->block.size_bytes;
+        struct block_header header = file->header;
+        if (recode_next(recode, &header, file->block, restore->buffer + used_bytes) != STATUS_OK)
+            return false;
+        walk_rewrite(to, header, restore->buffer + used_bytes);
+        used_bytes += BLOCK_HEADER_BYTES + (size_t)header.payload_bytes;
     }
     part->blocks = bytes_make(restore->buffer, used_bytes);
     return true;
@@ -215,7 +218,7 @@ static struct storage_append_part batch_from(struct storage_append_part part, ui
 
 /* `lac` stays 0: nothing is committed until the segment has its row. */
 static int write_blocks(struct backup_restore *restore, struct backup_dir_file *file,
-    const struct meta_segment *segment)
+    struct recode *recode, const struct meta_segment *segment)
 {
     struct storage_append_part part = { .segment = segment->id,
         .owner = backup_restore_owner(),
@@ -231,7 +234,7 @@ static int write_blocks(struct backup_restore *restore, struct backup_dir_file *
     while (to.next < segment->length) {
         bool is_sent = false;
 
-        bool is_filled = batch_fill(restore, file, &to, segment->length, &part);
+        bool is_filled = batch_fill(restore, file, recode, &to, segment->length, &part);
         if (file->source != NULL)
             ADMIN_TRY(file->source->code);
         if (!is_filled && file->source != NULL)
@@ -255,6 +258,34 @@ static int write_blocks(struct backup_restore *restore, struct backup_dir_file *
             restore->pace.block_done += part.count;
     }
     return ADMIN_DONE;
+}
+
+/* If the carrier cannot be read any more, write_blocks() fails at the block that needs it. */
+static int copy_run(struct backup_restore *restore, const struct backup_run *run,
+    const struct meta_segment *segment)
+{
+    const struct catalog_piece *piece = &restore->dir->catalog.pieces[run->piece];
+    struct mem *mem = restore->dir->admin->mem;
+    struct recode recode = { .decoder = { .mem = mem, .compress = compress_create(mem) } };
+    struct backup_dir_file file;
+    int code;
+
+    if (run->carrier_end != 0 && backup_dir_file_open(&file, restore->dir, piece, false)) {
+        file.offset = run->carrier_end - 1;
+        if (backup_dir_file_next(&file) == STATUS_OK)
+            (void)recode_prime(&recode, &file.header, file.block);
+        backup_dir_file_close(&file);
+    }
+    if (backup_dir_file_open(&file, restore->dir, piece, false)) {
+        file.offset = run->offset;
+        code = write_blocks(restore, &file, &recode, segment);
+        backup_dir_file_close(&file);
+    } else {
+        code = backup_dir_fail(restore->dir, "cannot open a .blocks file");
+    }
+    compress_dictionary_unref(recode.decoder.dictionary);
+    compress_destroy(recode.decoder.compress);
+    return code;
 }
 
 static bool has_full_node(const struct admin_view *view)
@@ -292,11 +323,9 @@ static int place(
 static int write_run(
     struct backup_restore *restore, const struct backup_run *run, struct meta_segment segment)
 {
-    const struct catalog_piece *piece = &restore->dir->catalog.pieces[run->piece];
     struct meta_command command = { .type = META_RESTORE_PLACE,
         .epoch = restore->id,
         .row = { .table = META_TABLE_SEGMENT, .segment = segment } };
-    struct backup_dir_file file;
     struct admin_answer answer;
     int code = ADMIN_DONE;
 
@@ -316,11 +345,7 @@ static int write_run(
     segment.lost_end = run->is_missing ? run->count : 0;
     if (!run->is_missing) {
         backup_uploads_keep_up(restore->meta);
-        if (!backup_dir_file_open(&file, restore->dir, piece, false))
-            return backup_dir_fail(restore->dir, "cannot open a .blocks file");
-        file.offset = run->offset;
-        code = write_blocks(restore, &file, &segment);
-        backup_dir_file_close(&file);
+        code = copy_run(restore, run, &segment);
     }
     command.row.segment = segment;
     return code == ADMIN_DONE ? submit(restore, command) : code;

@@ -27,6 +27,11 @@ struct reading {
     uint64_t fold_from; /* the checkpoint that the last block names, or the log's beginning */
     struct shard_state state;
     bool has_gap;
+
+    /* of one piece */
+    uint64_t carrier_end; /* as in struct backup_run */
+    uint32_t lacking;     /* the id of a dictionary whose carriers so far are missing; 0: none */
+    uint64_t lacking_end; /* 1 + the index of the last block that was left out for that */
 };
 
 static void run_add(struct reading *reading, struct backup_run run)
@@ -53,11 +58,14 @@ static void miss(struct reading *reading, uint32_t at, uint64_t end)
         .is_missing = true,
         .is_expired = source != NULL && source->is_expired[at] };
 
+    uint64_t given_up_end =
+        piece->lost_end == 0 ? 0 : u64_max(piece->lost_end, reading->lacking_end);
+
     if (end <= reading->position)
         return;
     run.is_damage = !run.is_expired && (reading->survey->is_damaged[at] ||
                                            reading->position - piece->base < piece->lost_first ||
-                                           end - piece->base > piece->lost_end);
+                                           end - piece->base > given_up_end);
     run_add(reading, run);
     reading->survey->is_damaged[at] |= run.is_damage;
     reading->survey->damaged_block_count += run.is_damage ? run.count : 0;
@@ -128,23 +136,29 @@ static MUST_USE enum status take_block(
         return STATUS_OK; /* trimmed */
     enum status status =
         block_payload_decode(&reading->decoder, &file->header, file->block, reading->raw);
-    /* The carriers of its dictionary are missing too, so an owner will take it for lost. */
-    bool is_lost = status == STATUS_NOT_FOUND;
-    if (!is_lost) {
-        TRY(status);
-        TRY(count_records(reading->log, raw));
+    if (status == STATUS_NOT_FOUND)
+        reading->lacking = file->header.dictionary;
+    /* The blocks between those that need the dictionary go too, or each would become a segment. */
+    if (reading->lacking != 0 && reading->lacking == file->header.dictionary &&
+        file->header.codec != BLOCK_CODEC_CARRIER) {
+        reading->lacking_end = file->header.index + 1;
+        return STATUS_OK;
     }
+    reading->lacking = 0;
+    TRY(status);
+    TRY(count_records(reading->log, raw));
     *is_in_run = *is_in_run && position == reading->position;
     miss(reading, at, position);
     if (!*is_in_run)
         run_add(reading, (struct backup_run){ .position = position,
                              .offset = file->offset - file->block.size_bytes,
+                             .carrier_end = reading->carrier_end,
                              .piece = at });
     *is_in_run = true;
     survey->runs[survey->run_count - 1].count++;
-    survey->damaged_block_count += is_lost && survey->is_damaged[at];
-    reading->has_gap |= is_lost && position >= reading->fold_from;
-    if (position >= reading->fold_from && !is_lost)
+    if (file->header.codec == BLOCK_CODEC_CARRIER)
+        reading->carrier_end = 1 + file->offset - file->block.size_bytes;
+    if (position >= reading->fold_from)
         fold(reading, &file->header, raw);
     reading->position++;
     return STATUS_OK;
@@ -159,6 +173,9 @@ static int read_piece(struct reading *reading, uint32_t at)
     struct backup_dir_file file;
     char name[BACKUP_NAME_BYTES];
 
+    reading->carrier_end = reading->lacking_end = reading->lacking = 0;
+    compress_dictionary_unref(reading->decoder.dictionary);
+    reading->decoder.dictionary = NULL;
     backup_dir_piece_name(piece, name);
     bool is_open = backup_dir_file_open(&file, reading->dir, piece, false);
     if (!is_open && errno != ENOENT && errno != EIO)

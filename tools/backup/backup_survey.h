@@ -9,7 +9,8 @@
  * makes one segment of each. */
 struct backup_run {
     uint64_t position, count;
-    uint64_t offset; /* in the file */
+    uint64_t offset;      /* in the file */
+    uint64_t carrier_end; /* 1 + the offset of the file's last carrier before it; 0: none */
     uint32_t piece;
     bool is_missing;
     bool is_damage; /* missing, but neither given up by a person nor expired */

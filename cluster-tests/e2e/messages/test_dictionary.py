@@ -8,7 +8,7 @@ import pytest
 pytestmark = pytest.mark.merge
 HERE = ("--instance", "alike")
 COUNT = 1200
-CARRIER, BLOCK_HEADER_BYTES = b"TMQB\x01\x03", 112
+USER, CARRIER, BLOCK_HEADER_BYTES = b"TMQB\x01\x02", b"TMQB\x01\x03", 112
 SHARED = random.Random(1).randbytes(300).hex()
 BODIES = [f"{number} {SHARED} {random.Random(number).randbytes(20).hex()}" for number in range(COUNT)]
 
@@ -35,15 +35,24 @@ def cluster(new_cluster, folder):
     return cluster
 
 
-def damage_carriers(cluster, count):
-    for path in sorted((cluster.folder / "storage-1").rglob("*.vol")):
+def damage(paths, kind, count):
+    """Flips a bit in the first blocks that have this codec."""
+    for path in sorted(paths):
         content, at = path.read_bytes(), 0
         with path.open("r+b") as file:
-            while count > 0 and (at := content.find(CARRIER, at + 1)) > 0:
-                file.seek(at + BLOCK_HEADER_BYTES + 100)
-                file.write(bytes([content[at + BLOCK_HEADER_BYTES + 100] ^ 1]))
+            while count > 0 and (at := content.find(kind, at + 1)) > 0:
+                file.seek(at + BLOCK_HEADER_BYTES + 10)
+                file.write(bytes([content[at + BLOCK_HEADER_BYTES + 10] ^ 1]))
                 count -= 1
-    assert count == 0, "the shard has not written so many carriers"
+    assert count == 0, "the shard has not written so many of them"
+
+
+def restore(new_cluster, backup, *flags):
+    restored = new_cluster()
+    restored.start({"linger-min": "0s"})
+    restored.run("instance", "delete", "default", "--yes")
+    restored.run("cluster", "restore", backup, "--yes", *flags)
+    return restored
 
 
 def test_the_bill_and_a_backup_read_them(cluster, new_cluster, folder):
@@ -52,18 +61,23 @@ def test_the_bill_and_a_backup_read_them(cluster, new_cluster, folder):
     cluster.run("bill", "verify", *HERE)
     cluster.run("cluster", "backup", folder / "backup")
     cluster.run("cluster", "backup", folder / "backup", "--verify")
-    restored = new_cluster()
-    restored.start({"linger-min": "0s"})
-    restored.run("instance", "delete", "default", "--yes")
-    restored.run("cluster", "restore", folder / "backup", "--yes")
-    assert exported(restored) == BODIES
+    assert exported(restore(new_cluster, folder / "backup")) == BODIES
+
+
+@pytest.mark.parametrize("kind", [CARRIER, USER], ids=["carrier", "user"])
+def test_a_damaged_block_of_a_backup_costs_no_other(cluster, new_cluster, folder, kind):
+    """The blocks behind the gap become a segment of their own, like those behind a trim."""
+    cluster.run("cluster", "backup", folder / "backup")
+    damage((folder / "backup").rglob("*.blocks"), kind, 1)
+    lost = set(BODIES) - set(exported(restore(new_cluster, folder / "backup", "--accept-loss")))
+    assert len(lost) == 1
 
 
 @pytest.mark.parametrize("carrier_count", [1, 2])
 def test_an_accepted_loss_names_every_block_that_it_costs(cluster, carrier_count):
     restart_compute(cluster)
     assert exported(cluster) == BODIES
-    damage_carriers(cluster, carrier_count)
+    damage((cluster.folder / "storage-1").rglob("*.vol"), CARRIER, carrier_count)
     restart_compute(cluster)
     cluster.attempt("storage", "scrub", "--all")
     accepted = set()

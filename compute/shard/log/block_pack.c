@@ -77,6 +77,13 @@ static bool is_chained(const struct block_unpack *unpack, const struct block_hea
     return header->index > 0 || header->chain == block_chain(0, header);
 }
 
+static bool needs_carrier(const struct block_unpack *unpack, const struct block_header *header)
+{
+    return header->codec == BLOCK_CODEC_DICTIONARY && header->index >= unpack->lost_first &&
+           header->index - header->older_carrier < unpack->lost_end &&
+           header->base + header->index - header->newer_carrier + 1 != unpack->checked_end;
+}
+
 static enum status unpack_one(struct block_unpack *unpack, struct bytes *rest)
 {
     struct block_unpacked *out = &unpack->out[unpack->count];
@@ -89,6 +96,8 @@ static enum status unpack_one(struct block_unpack *unpack, struct bytes *rest)
     if (!segment_equal(header.segment, unpack->segment) || header.base != unpack->base ||
         header.index != index || !is_chained(unpack, &header))
         return STATUS_CORRUPT;
+    if (needs_carrier(unpack, &header))
+        return STATUS_NOT_FOUND;
     uint8_t *raw = (uint8_t *)mem_realloc(unpack->mem, NULL, u64_max(header.raw_bytes, 1));
     struct block_payload_decoder decoder = { unpack->mem, unpack->compress, unpack->dictionary };
     enum status status = block_payload_decode(&decoder, &header, *rest, raw);

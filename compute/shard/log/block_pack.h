@@ -44,8 +44,12 @@ struct block_unpack {
     struct mem *mem;                        /* in */
     struct bytes blocks;                    /* in */
     struct compress_dictionary *dictionary; /* in and out: as in struct block_payload_decoder */
-    uint32_t count_max;                     /* in: how many are there */
-    uint64_t raw_bytes_max;                 /* in */
+    /* in: Indexes that were given up. All owners must agree which blocks are lost, whatever
+     * dictionaries they know. So a block that touches the range needs a carrier of its own pair. */
+    uint64_t lost_first, lost_end;
+    uint64_t checked_end;   /* in: 1 + the position of the newer carrier of a pair that was read */
+    uint32_t count_max;     /* in: how many are there */
+    uint64_t raw_bytes_max; /* in */
     struct segment_id segment; /* in: they must be of it, from `index` on, with this base */
     uint64_t index;
     uint64_t base;

@@ -37,7 +37,7 @@ static void reader_init(struct log_reader *reader, uint32_t block_count)
     reader->is_cancelled = reader->reads_carriers = false;
     reader->carrier = NULL;
     reader->dictionary = NULL;
-    reader->missing.until_ms = 0;
+    reader->missing.until_ms = reader->checked_end = 0;
 }
 
 void log_reader_init(struct log_reader *reader)
@@ -261,6 +261,7 @@ static void on_carrier(struct log_reader *carrier)
         return;
     }
     if (is_carrier) { /* Its reader has just put the dictionary into the cache. */
+        reader->checked_end = reader->position - reader->first.newer_carrier + 1;
         compress_dictionary_unref(reader->dictionary);
         reader->dictionary = dictionary_cache_get(
             &reader->link->dictionaries, reader->segment.id, reader->first.dictionary);
@@ -412,6 +413,9 @@ static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
         .segment = reader->segment.id,
         .index = next_position(reader) - reader->segment.base,
         .base = reader->segment.base,
+        .lost_first = reader->segment.lost_first,
+        .lost_end = reader->segment.lost_end,
+        .checked_end = reader->checked_end,
         .positions = reader->list_count > 0 ? reader->list + reader->count : NULL,
         .is_indexed = reader->is_indexed,
         .out = reader->blocks + reader->count,

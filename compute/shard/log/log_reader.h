@@ -78,6 +78,7 @@ struct log_reader {
     /* A reference from the carrier until the read ends: many readers could evict it sooner. */
     struct compress_dictionary *dictionary;
     uint8_t carrier_turn;
+    uint64_t checked_end;     /* as in struct block_unpack */
     uint8_t carriers_missing; /* as bits: the newer and the older one */
     bool is_carrier_given_up;
     /* The last pair of carriers that no replica had. Thousands of blocks can name it. */

@@ -6,7 +6,7 @@
 #define SEGMENT_BYTES KIB(256)
 
 static struct scene scene;
-static bool is_read;
+static bool is_read, keeps_cache;
 
 static void open_with(uint32_t format)
 {
@@ -77,6 +77,12 @@ static void on_read(UNUSED struct log_reader *reader)
     is_read = true;
 }
 
+static void forget_dictionaries(void)
+{
+    if (!keeps_cache)
+        dictionary_cache_clear(&scene.link->dictionaries);
+}
+
 /* Returns END for a block that counts as lost. */
 static enum status read_cold(uint64_t position)
 {
@@ -89,12 +95,12 @@ static enum status read_cold(uint64_t position)
         .done = on_read };
 
     is_read = false;
-    dictionary_cache_clear(&scene.link->dictionaries);
+    forget_dictionaries();
     log_reader_init(&reader);
     log_reader_read(&reader);
     for (uint32_t steps = 0; !is_read; steps++) {
         cr_assert(steps < 100000 && env_sim_step(scene.world));
-        dictionary_cache_clear(&scene.link->dictionaries); /* as hundreds of other readers would */
+        forget_dictionaries(); /* as hundreds of other readers would */
     }
     enum status status = reader.is_lost ? STATUS_END : reader.status;
     log_reader_deinit(&reader);
@@ -151,7 +157,7 @@ Test(shard_dictionary, one_lost_block_makes_no_other_unreadable, .init = begin)
 
 Test(shard_dictionary, without_both_carriers_a_block_waits_for_the_accepted_loss, .init = begin)
 {
-    send_alike(7, 1, MESSAGE_COUNT);
+    send_alike(7, 1, 2 * MESSAGE_COUNT);
     const struct block_header last = header_at(replica()->stored - 1);
     struct meta_segment *row = &scene.shard->segments.segments[0].row;
 
@@ -159,9 +165,13 @@ Test(shard_dictionary, without_both_carriers_a_block_waits_for_the_accepted_loss
     flip(last.index - last.older_carrier);
     flip(last.index - last.newer_carrier);
     cr_expect_eq(read_cold(last.index), STATUS_CORRUPT);
+    keeps_cache = true;
+    for (uint64_t i = 0; i < last.index - last.older_carrier; i++)
+        cr_assert_eq(read_cold(i), STATUS_OK);
+    cr_assert_eq(read_cold(last.index), STATUS_OK, "an earlier carrier has filled the cache");
     row->lost_first = last.index - last.older_carrier;
     row->lost_end = last.index - last.newer_carrier + 1;
-    cr_expect_eq(read_cold(last.index), STATUS_END);
+    cr_expect_eq(read_cold(last.index), STATUS_END, "all owners must agree");
 }
 
 Test(shard_dictionary, a_deletion_retires_it_at_once, .init = begin)
@@ -179,4 +189,17 @@ Test(shard_dictionary, a_deletion_retires_it_at_once, .init = begin)
         cr_assert(header.dictionary != before && i - header.older_carrier >= deleted_at);
     }
     cr_expect_neq(header_at(replica()->stored - 1).dictionary, 0, "a new one follows");
+}
+
+Test(shard_dictionary, a_trim_spares_the_carriers_of_the_blocks_that_remain, .init = begin)
+{
+    send_alike(7, 1, 2 * MESSAGE_COUNT);
+    const struct block_header first = header_at(replica()->stored - 2);
+
+    cr_assert_eq(first.codec, BLOCK_CODEC_DICTIONARY);
+    shard_core_trim(&scene.shard->core, first.index);
+    shard_turn_later(scene.shard);
+    run_ms(&scene, 1000);
+    cr_expect_eq(scene.fake->shard.trim, first.index - first.older_carrier);
+    cr_expect_eq(scene.shard->retention.meta_trim, first.index, "nothing is left to tell");
 }

@@ -387,6 +387,7 @@ uint64_t shard_core_write(struct shard_core *core, struct record *record)
     if (is_usage)
         close_second(core);
     prepare(core, size_bytes, is_usage);
+    core->open->has_removal |= record->type == RECORD_FORGET;
     return append(core, record, size_bytes);
 }
 
@@ -645,7 +646,6 @@ void shard_core_forget(struct shard_core *core, struct topic_id topic, struct gr
         return;
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_FORGET, .forget = { topic, group } });
-    core->open->has_removal = true;
 }
 
 void shard_core_trim(struct shard_core *core, uint64_t position)

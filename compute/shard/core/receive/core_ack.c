@@ -71,7 +71,7 @@ static void suspend(struct shard_core *core, const struct record_receipt *delive
 }
 
 /* A push consumer that has caught up waits for nothing but new messages. Some clients acknowledge
- * in the listener's thread, so one with further messages must not be held up. */
+ * in the listener's thread, so one with further messages in the queue must not be held up. */
 static bool is_patient(const struct shard_core *core, const struct record_receipt *delivery)
 {
     const struct consumption *group =
