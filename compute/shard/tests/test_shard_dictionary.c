@@ -1,5 +1,8 @@
 /* Goal: a dictionary makes small blocks smaller, and never makes a loss or a purge worse. Method:
- * one replica, a block for each message, and a reader on a node that knows no dictionary yet. */
+ * one replica, a block for each message, and a reader on a node that knows no dictionary yet.
+ * TIDE_BUG chooses a planted bug. */
+#include <stdlib.h>
+
 #include "compute/shard/tests/shard_scene.h"
 
 #define MESSAGE_COUNT 400u
@@ -14,6 +17,7 @@ static void open_with(uint32_t format)
     scene.format = format;
     scene.limits.segment_bytes_max = SEGMENT_BYTES;
     start_node(&scene);
+    scene.env->bug = getenv("TIDE_BUG");
     until_serving(&scene);
 }
 
@@ -200,6 +204,6 @@ Test(shard_dictionary, a_trim_spares_the_carriers_of_the_blocks_that_remain, .in
     shard_core_trim(&scene.shard->core, first.index);
     shard_turn_later(scene.shard);
     run_ms(&scene, 1000);
-    cr_expect_eq(scene.fake->shard.trim, first.index - first.older_carrier);
+    cr_expect_eq(scene.fake->shard.trim, first.index - first.older_carrier, "a carrier is gone");
     cr_expect_eq(scene.shard->retention.meta_trim, first.index, "nothing is left to tell");
 }
