@@ -115,7 +115,8 @@ static void report(const struct program *program, const struct bench_result *res
         (unsigned long long)program->config.inflight, (unsigned long long)program->config.batch,
         (unsigned long long)program->config.size, (unsigned long long)program->config.rate,
         (unsigned long long)result->message_count, (unsigned long long)result->total_count,
-        (unsigned long long)result->failed_count, seconds, (double)result->message_count / seconds);
+        (unsigned long long)result->failed_count, seconds,
+        seconds > 0 ? (double)result->message_count / seconds : 0);
     for (unsigned i = 0; latency->count > 0 && i < ARRAY_COUNT(quantiles); i++)
         printf(", \"%s\": %llu", quantiles[i].name,
             (unsigned long long)bench_histogram_quantile_us(latency, quantiles[i].in_100k));
@@ -189,7 +190,8 @@ static void refuse_ignored(const struct bench_config *config)
     if (config->spread_ms != 0 && !is_delayed)
         die("--spread", "this flag requires --delay or --due-at");
     if ((is_delayed || config->message_groups != 0) &&
-        (receives || strcmp(config->mode, "nats") == 0 || strcmp(config->mode, "classic-send") == 0))
+        (receives || strcmp(config->mode, "nats") == 0 ||
+            strcmp(config->mode, "classic-send") == 0))
         die("--delay, --due-at, --message-groups",
             "these flags require --mode send or --mode producer");
 }
