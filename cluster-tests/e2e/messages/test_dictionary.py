@@ -4,6 +4,7 @@ import json
 import random
 
 import pytest
+from harness.wait import wait_until
 
 pytestmark = pytest.mark.merge
 HERE = ("--instance", "alike")
@@ -18,20 +19,25 @@ def restart_compute(cluster):
     cluster.run("dev", "start", "compute-1")
 
 
-def exported(cluster):
-    lines = cluster.run("message", "export", "events", *HERE).splitlines()
+def exported(cluster, topic="events"):
+    lines = cluster.run("message", "export", topic, *HERE).splitlines()
     return sorted((json.loads(line)["body"] for line in lines), key=lambda body: int(body.split()[0]))
 
 
-@pytest.fixture
-def cluster(new_cluster, folder):
+def store(cluster, topic, bodies):
     """Consecutive lines go to different queues, so each has a send and a block of its own."""
-    cluster, lines = new_cluster(), folder / "lines"
+    lines = cluster.folder.with_suffix(".lines")
+    lines.write_text("".join(json.dumps({"body": body, "queue": number % 2}) + "\n" for number, body in enumerate(bodies)))
+    cluster.run("topic", "create", topic, "--queues", 2, *HERE)
+    cluster.run("message", "import", topic, "--file", lines, *HERE)
+
+
+@pytest.fixture
+def cluster(new_cluster):
+    cluster = new_cluster()
     cluster.start({"linger-min": "0s", "checkpoint-bytes": "64KiB"})
     cluster.run("instance", "create", "alike", "--shards", 1, "--replicas", 1)
-    cluster.run("topic", "create", "events", "--queues", 2, *HERE)
-    lines.write_text("".join(json.dumps({"body": body, "queue": number % 2}) + "\n" for number, body in enumerate(BODIES)))
-    cluster.run("message", "import", "events", "--file", lines, *HERE)
+    store(cluster, "events", BODIES)
     return cluster
 
 
@@ -71,6 +77,17 @@ def test_a_damaged_block_of_a_backup_costs_no_other(cluster, new_cluster, folder
     damage((folder / "backup").rglob("*.blocks"), kind, 1)
     lost = set(BODIES) - set(exported(restore(new_cluster, folder / "backup", "--accept-loss")))
     assert len(lost) == 1
+
+
+def test_a_log_that_was_trimmed_within_a_segment_is_restored(cluster, new_cluster, folder):
+    """The log is long enough for the trim to take the first carriers."""
+    store(cluster, "filler", [f"{round_number} {body}" for round_number in range(7) for body in BODIES])
+    store(cluster, "kept", BODIES[:50])
+    for topic in ("events", "filler"):
+        cluster.run("topic", "delete", topic, "--yes", *HERE)
+    wait_until(lambda: "log.trimmed" in cluster.run("dev", "logs", "compute-1"), "the log is trimmed")
+    cluster.run("cluster", "backup", folder / "backup")
+    assert exported(restore(new_cluster, folder / "backup"), "kept") == BODIES[:50]
 
 
 @pytest.mark.parametrize("carrier_count", [1, 2])
