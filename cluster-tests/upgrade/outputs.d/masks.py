@@ -22,7 +22,7 @@ COLUMNS = [
 MEMBERS = [
     ("", "seconds|perSecond|p50Ms|p99Ms|sendRate|receiveRate"),
     ("", "elapsedMs|tookMs|lagMs|inflightMs|readyMs|silentMs|idleMs|expiresMs|liveMs|clocksAheadMs"),
-    ("", "pid|supervisor|index|commit|commitIndex|appliedIndex|position|usedBytes|freeBytes|peakTps"),
+    ("", "pid|supervisor|index|commit|commitIndex|appliedIndex|position|usedBytes|blockBytes|freeBytes|peakTps"),
     ("bill", "topicsAndGroups|clients|storedBytes"),
     ("cluster (backup|restore)", "blocks|bytes|copiedBytes"),
 ]

@@ -311,7 +311,9 @@ Test(segment_store_reserve, a_restart_leaves_appends_their_volumes)
     open_fixture(&own, sizes[2], MIB(10));
     segment_store_fixture_append_some(&own.fixture, &own.quiet, 40);
     segment_store_fixture_pass(&own.fixture, 10000);
+    segment_store_move_hold(own.fixture.store, true); /* or the dense appends let them move now */
     fill(&own, 0);
+    segment_store_move_hold(own.fixture.store, false);
     env_sim_disk_limit(own.fixture.node, own.fixture.store->volumes.set.bytes);
     trim(&own, &own.busy, own.busy.first / 2);
     segment_store_fixture_pass(&own.fixture, 500);
