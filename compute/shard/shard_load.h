@@ -34,7 +34,7 @@ struct log_reader *shard_load_use(
 bool shard_load_is_idle(const struct shard_load *reader);
 /* Moves the blocks that were read into the cache. Returns how much memory they take. */
 uint64_t shard_load_cache(struct shard *shard, struct log_reader *reader);
-/* Notes and reports that a block which somebody waits for cannot be read. */
+/* Records and reports that a block which an operation needs is unreadable. */
 void shard_load_fail(struct shard *shard, uint64_t position, enum status status);
 
 /* The block at `position` is in no memory. AGAIN: it is loaded now, or after the one that is on its

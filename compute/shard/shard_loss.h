@@ -6,7 +6,7 @@
 #include "compute/shard/log/log_replay.h"
 #include "compute/shard/shard_options.h"
 
-/* Nobody can prove that the open segment is whole, or not yet. */
+/* The replicas have not proven that the open segment is complete. */
 void shard_loss_of_fence(const struct log_fence *fence, struct shard_report *out);
 /* The replay has ended, and no replica has some of its blocks. This also logs them. */
 void shard_loss_of_replay(

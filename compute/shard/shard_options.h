@@ -1,4 +1,4 @@
-/* What a shard gets from its node. A standby and the reports of losses need it too. */
+/* The options that a node passes to a shard. Standbys and loss reports use them too. */
 #pragma once
 
 #include "base/env.h"

@@ -6,7 +6,7 @@
  * They do not wait while new commits are dense, and neither does a victim that is nearly empty.
  * gather.h copies what it can in one pass, and this file reads what is left block by block.
  *
- * What moves is paid for by what else is written, so moves cannot keep each other going. On a full
+ * Only other writes earn the budget for moves, so compaction cannot run in a loop. On a full
  * disk the little that frees a whole volume may use the space that is kept for what is not an
  * append. When nothing is written any more, volumes no longer grow old, so young ones move too. */
 #include "base/assert.h"
@@ -54,7 +54,7 @@ static struct move_rules move_rules(const struct segment_store *store)
     };
 }
 
-/* What its live blocks would take in a volume without padding. */
+/* Returns the size of the volume's live blocks without padding. */
 static uint64_t dense_bytes(const struct volume *volume)
 {
     return volume->live_bytes +

@@ -93,7 +93,7 @@ MUST_USE enum status remoting_frame_prefix(struct bytes first, struct remoting_p
 MUST_USE enum status remoting_frame_decode(
     uint8_t *bytes, size_t size_bytes, struct arena *arena, struct remoting_frame *out);
 
-/* What a refusal needs to know of a send. */
+/* The fields of a send that are needed to refuse it. */
 struct remoting_skim {
     int32_t opaque;
     uint64_t born_ms; /* 0: not known */
