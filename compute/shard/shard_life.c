@@ -376,7 +376,7 @@ void shard_loss_report(const struct shard *shard, struct shard_report *out)
         shard_loss_of_fence(&shard->life.fence, out);
     else if (shard->life.is_replaying)
         shard_loss_of_read(&shard->life.replay, out);
-    else if (out->state == 0)
+    if (out->state == 0)
         out->state = SHARD_REPORT_OPENS;
     out->shard = shard->options.id;
     out->epoch = shard->epoch;

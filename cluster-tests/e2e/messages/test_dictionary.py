@@ -53,6 +53,14 @@ def damage(paths, kind, count):
     assert count == 0, "the shard has not written so many of them"
 
 
+def known_losses(cluster):
+    """A shard that is still replaying its log does not know yet what is missing."""
+    def finding():
+        report = cluster.query("shard", "accept-loss", "alike-s0", "--dry-run")
+        return report if report["state"] in ("lost", "serves") else None
+    return wait_until(finding, "the shard has replayed its log")["losses"]
+
+
 def restore(new_cluster, backup, *flags):
     restored = new_cluster()
     restored.start({"linger-min": "0s"})
@@ -98,7 +106,7 @@ def test_an_accepted_loss_names_every_block_that_it_costs(cluster, carrier_count
     restart_compute(cluster)
     cluster.attempt("storage", "scrub", "--all")
     accepted = set()
-    while losses := cluster.query("shard", "accept-loss", "alike-s0", "--dry-run")["losses"]:
+    while losses := known_losses(cluster):
         shown = {position for loss in losses for position in range(loss["position"], loss["position"] + loss["knownLost"])}
         assert shown - accepted
         accepted |= shown

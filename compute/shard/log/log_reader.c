@@ -507,11 +507,13 @@ static void encode_read_many(struct log_reader *reader, struct writer *out)
     storage_read_many_encode(out, &request);
 }
 
+/* Behind missing carriers a read ends at its first block, so a whole range would come in vain. */
 static void encode_read(struct log_reader *reader, struct writer *out)
 {
+    bool is_one = reader->list_count > 0 || env_now_ms(reader->env) < reader->missing.until_ms;
     const struct storage_read_request request = { .segment = reader->segment.id,
         .index = next_position(reader) - reader->segment.base,
-        .bytes_max = reader->list_count > 0 ? 1 : reader->bytes_max };
+        .bytes_max = is_one ? 1 : reader->bytes_max };
 
     reader->asked_count = 1;
     storage_read_encode(out, &request);

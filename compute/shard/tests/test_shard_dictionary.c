@@ -178,6 +178,32 @@ Test(shard_dictionary, without_both_carriers_a_block_waits_for_the_accepted_loss
     cr_expect_eq(read_cold(last.index), STATUS_END, "all owners must agree");
 }
 
+/* The owner shows its last finding while the state is OPENS, so no moment may be without a state. */
+Test(shard_dictionary, a_replay_without_carriers_says_that_it_opens_and_reads_little, .init = begin)
+{
+    struct shard_report report;
+    uint64_t stored_bytes = 0, replay_count = 0;
+
+    send_alike(7, 1, 2 * MESSAGE_COUNT);
+    for (uint64_t i = 0; i < replica()->stored; i++) {
+        stored_bytes += BLOCK_HEADER_BYTES + header_at(i).payload_bytes;
+        if (header_at(i).codec == BLOCK_CODEC_CARRIER)
+            flip(i);
+    }
+    crash_node(&scene);
+    start_node(&scene);
+    scene.fake->read_bytes = 0;
+    for (uint32_t i = 0; i < 60000 && !scene.is_over; i++) {
+        shard_loss_report(scene.shard, &report);
+        cr_assert(!scene.shard->life.is_replaying || report.state == SHARD_REPORT_OPENS);
+        replay_count += scene.shard->life.is_replaying;
+        run_ms(&scene, 1);
+    }
+    cr_expect_gt(replay_count, 0);
+    cr_assert_eq(scene.reason, STATUS_CORRUPT);
+    cr_expect_lt(scene.fake->read_bytes, 8 * stored_bytes);
+}
+
 Test(shard_dictionary, a_deletion_retires_it_at_once, .init = begin)
 {
     send_alike(8, 1, MESSAGE_COUNT / 2);
