@@ -14,7 +14,7 @@
 #define WORKLOAD_NAME_BYTES        64
 #define WORKLOAD_TOPICS_MAX        1024
 #define WORKLOAD_GROUPS_MAX        256
-#define WORKLOAD_QUEUES_MAX        64
+#define WORKLOAD_QUEUES_MAX        128
 #define WORKLOAD_SUBSCRIPTIONS_MAX 32 /* of a group */
 #define WORKLOAD_READERS_MAX       8  /* of a topic; the ledger has a bit for each */
 #define WORKLOAD_TAG_COUNT         5
