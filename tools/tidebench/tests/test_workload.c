@@ -134,7 +134,7 @@ Test(workload, a_delivery_stays_missing_when_its_message_leaves_the_window)
 Test(workload, a_malformed_line_is_refused)
 {
     static const char *const lines[] = { "", "topic t 8 1", "topic t 0 1 normal",
-        "topic t 65 1 normal", "topic t 8 0 normal", "topic t 8 1 fifo", "topic t 8 1 normal x",
+        "topic t 129 1 normal", "topic t 8 0 normal", "topic t 8 1 fifo", "topic t 8 1 normal x",
         "group g x steady", "group g 1 early", "reads absent * all", "reads quiet unknown all",
         "reads quiet | all", "reads quiet * 4", "reads busy * all" };
 
