@@ -178,7 +178,7 @@ Test(shard_dictionary, without_both_carriers_a_block_waits_for_the_accepted_loss
     cr_expect_eq(read_cold(last.index), STATUS_END, "all owners must agree");
 }
 
-/* The owner shows its last finding while the state is OPENS, so no moment may be without a state. */
+/* The owner shows its last finding while the state is OPENS, so there must always be a state. */
 Test(shard_dictionary, a_replay_without_carriers_says_that_it_opens_and_reads_little, .init = begin)
 {
     struct shard_report report;
