@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <strings.h>
 
 #include "base/assert.h"
 
@@ -489,4 +490,11 @@ enum status text_parse_base64_url(struct bytes in, uint8_t *out, size_t *out_byt
     }
     *out_bytes = need_bytes;
     return STATUS_OK;
+}
+
+bool text_equal_any_case(struct bytes text, const char *other)
+{
+    return text.size_bytes == strlen(other) &&
+           (text.size_bytes == 0 ||
+               strncasecmp((const char *)text.base, other, text.size_bytes) == 0);
 }

@@ -13,6 +13,8 @@ MUST_USE enum status text_parse_hex(struct bytes text, void *out, size_t out_byt
 bool text_format(char *out, size_t out_bytes, const char *format, ...) PRINTF_LIKE(3, 4);
 bool text_copy(char *out, size_t out_bytes, struct bytes text); /* false: cut off */
 bool text_is_utf8(struct bytes text);
+/* Ignores the case of ASCII letters. */
+bool text_equal_any_case(struct bytes text, const char *other);
 /* All from a space to a tilde. Nearly all text is, so slower checks ask this first. */
 bool text_is_printable_ascii(struct bytes text);
 /* Bytes of the character that `text` begins with; 0 if it is empty or begins with none. */

@@ -14,6 +14,7 @@
 #define NAME_BYTES_MAX      64
 #define SHOWN_BYTES_MAX     64 /* of a refused value */
 #define HELP_LINE_BYTES_MAX 512
+#define FRACTION_DIGITS_MAX 6
 
 /* One pass over arguments or a text. */
 struct parse {
@@ -35,6 +36,20 @@ static const struct unit sizes[] = {
     { "GiB", GIB(1) },
     { "TiB", GIB(1024) },
     { "", 1 },
+    /* These are only read. As in Kubernetes, a unit without an i is a power of ten. */
+    { "Ki", KIB(1) },
+    { "Mi", MIB(1) },
+    { "Gi", GIB(1) },
+    { "Ti", GIB(1024) },
+    { "B", 1 },
+    { "k", 1000 },
+    { "kB", 1000 },
+    { "M", 1000000 },
+    { "MB", 1000000 },
+    { "G", 1000000000 },
+    { "GB", 1000000000 },
+    { "T", 1000000000000 },
+    { "TB", 1000000000000 },
 };
 
 static const struct unit durations[] = {
@@ -45,28 +60,69 @@ static const struct unit durations[] = {
     { "d", 24 * 60 * 60 * 1000 },
 };
 
+/* Takes the longest beginning of *text that consists of these characters. */
+static struct bytes take_run(struct bytes *text, const char *characters)
+{
+    struct bytes run = bytes_make(text->base, 0);
+
+    while (run.size_bytes < text->size_bytes && text->base[run.size_bytes] != 0 &&
+           strchr(characters, text->base[run.size_bytes]) != NULL)
+        run.size_bytes++;
+    *text = bytes_after(*text, run.size_bytes);
+    return run;
+}
+
+/* Takes "90", "1.5h" or "30 m" from the beginning of *text. A unit may have any case, except that
+ * "M" is no minute, because it could mean a month. */
+static enum status take_amount(
+    struct bytes *text, const struct unit *units, size_t unit_count, uint64_t *out)
+{
+    uint64_t number, fraction = 0, scale = 1;
+
+    TRY(text_parse_u64(take_run(text, "0123456789"), &number));
+    if (text->size_bytes > 0 && text->base[0] == '.') {
+        *text = bytes_after(*text, 1);
+        struct bytes digits = take_run(text, "0123456789");
+
+        if (digits.size_bytes > FRACTION_DIGITS_MAX ||
+            text_parse_u64(digits, &fraction) != STATUS_OK)
+            return STATUS_INVALID;
+        for (size_t i = 0; i < digits.size_bytes; i++)
+            scale *= 10;
+    }
+    struct bytes blanks = take_run(text, " ");
+    struct bytes name = take_run(text, "bdeghikmstwBDEGHIKMSTW");
+    for (size_t i = 0; i < unit_count && (name.size_bytes > 0 || blanks.size_bytes == 0); i++) {
+        if (!text_equal_any_case(name, units[i].name) ||
+            (units == durations && bytes_equal_text(name, "M")))
+            continue;
+        fraction *= units[i].factor;
+        return fraction % scale != 0 || __builtin_mul_overflow(number, units[i].factor, &number) ||
+                       __builtin_add_overflow(number, fraction / scale, out)
+                   ? STATUS_INVALID
+                   : STATUS_OK;
+    }
+    return STATUS_INVALID;
+}
+
+/* A duration may have several parts, as in 1h30m. */
 static enum status parse_units(
     struct bytes text, const struct unit *units, size_t unit_count, uint64_t *out)
 {
-    size_t digit_count = 0;
-    uint64_t number;
+    uint64_t sum = 0, part;
 
-    while (digit_count < text.size_bytes && text.base[digit_count] >= '0' &&
-           text.base[digit_count] <= '9')
-        digit_count++;
-    TRY(text_parse_u64(bytes_make(text.base, digit_count), &number));
-    struct bytes name = bytes_make(text.base + digit_count, text.size_bytes - digit_count);
-    for (size_t i = 0; i < unit_count; i++) {
-        if (!bytes_equal_text(name, units[i].name))
-            continue;
-        if (__builtin_mul_overflow(number, units[i].factor, &number))
-            return STATUS_INVALID;
-        *out = number;
+    if (text_parse_u64(text, &part) == STATUS_OK && part == 0) { /* Zero needs no unit. */
+        *out = 0;
         return STATUS_OK;
     }
-    if (number != 0 || name.size_bytes != 0)
-        return STATUS_INVALID;
-    *out = 0; /* zero needs no unit */
+    for (;; (void)take_run(&text, " ")) {
+        TRY(take_amount(&text, units, unit_count, &part));
+        if (__builtin_add_overflow(sum, part, &sum) || (text.size_bytes > 0 && units != durations))
+            return STATUS_INVALID;
+        if (text.size_bytes == 0)
+            break;
+    }
+    *out = sum;
     return STATUS_OK;
 }
 

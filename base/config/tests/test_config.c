@@ -192,12 +192,16 @@ Test(config, sizes_and_durations)
         { "72h", false, true, 0, 259200000 },
         { "7d", false, true, 0, 604800000 },
         { "18446744073709551615d", false, false, 0, 0 },
-        { "64kb", false, false, 0, 0 },
+        { "500Gi", true, false, 500ull << 30, 0 },
+        { "64kib", true, false, KIB(64), 0 },
+        { "1h30m", false, true, 0, 5400000 },
+        { "1h30", false, false, 0, 0 },
+        { "0.0001s", false, false, 0, 0 },
         { "KiB", false, false, 0, 0 },
         { "", false, false, 0, 0 },
         { "-1", false, false, 0, 0 },
-        { "1 KiB", false, false, 0, 0 },
-        { "1.5s", false, false, 0, 0 },
+        { "1 KiB", true, false, 1024, 0 },
+        { "1.5s", false, true, 0, 1500 },
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
