@@ -17,6 +17,7 @@
 #include "compute/gateway/grpc/grpc_gateway.h"
 #include "compute/gateway/port.h"
 #include "compute/broker/consume/group_filters.h"
+#include "compute/broker/old_secrets.h"
 #include "compute/monitoring/group_metrics.h"
 #include "compute/broker/consume/group_start.h"
 #include "compute/membership.h"
@@ -147,6 +148,7 @@ static void compute_node_stop_for(struct compute_node *node, enum status reason,
     transactions_stop(node->transactions);
     losses_stop(node->losses);
     group_filters_stop(node->filters);
+    old_secrets_stop(node->old_secrets);
     metering_stop(node->metering);
     sleeping_stop(node->sleeping);
     router_wake(node->router, STATUS_CANCELLED);
@@ -176,6 +178,7 @@ void compute_node_destroy(struct compute_node *node)
     forget_destroy(node->forget);
     transactions_destroy(node->transactions);
     group_filters_destroy(node->filters);
+    old_secrets_destroy(node->old_secrets);
     traffic_destroy(node->traffic);
     metering_destroy(node->metering);
     sleeping_destroy(node->sleeping);
@@ -275,6 +278,7 @@ static void compute_on_user(struct user_id user, void *context)
     if (node->access == NULL)
         return;
     access_forget_user(node->access, user);
+    old_secrets_on_user(node->old_secrets, user);
     grpc_gateway_user_changed(node->gateway, user);
 }
 
@@ -886,6 +890,8 @@ static void compute_make_messaging(struct compute_node *node)
 {
     node->access =
         access_create(node->env, node->view, node->config->allow_clear, node->config->insecure);
+    node->old_secrets = old_secrets_create(&(struct old_secrets_options){
+        node->env, node->view, node->access, node->meta, compute_on_user, node });
 
     const struct renewal_options renewal = { .env = node->env,
         .config = node->config,

@@ -59,6 +59,7 @@ struct compute_node {
     struct transactions *transactions;
     struct losses *losses;
     struct group_filters *filters;
+    struct old_secrets *old_secrets;
     struct metering *metering;
     struct traffic *traffic;
     struct sleeping *sleeping;

@@ -23,7 +23,7 @@ tide_library(tide_row_rules SOURCES state/rules/*.c USES tide_proto)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
-    SOURCES *.c node/*.c points/*.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c state/cold/*.c state/growth/*.c state/mirror/*.c state/salvage/*.c state/store/*.c elastic/*.c elastic/core/*.c billing/biller*.c
+    SOURCES *.c node/*.c points/*.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c state/cold/*.c state/growth/*.c state/logins/*.c state/mirror/*.c state/salvage/*.c state/store/*.c elastic/*.c elastic/core/*.c billing/biller*.c
     EXCEPT main.c security/seal.c security/seal_row.c elastic/core/elastic.c
     USES tide_forecast tide_row_rules tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
@@ -42,9 +42,9 @@ set_source_files_properties(console/console_files.c PROPERTIES
     INCLUDE_DIRECTORIES "${CMAKE_CURRENT_BINARY_DIR}" OBJECT_DEPENDS "${page_sources}")
 tide_library(tide_api_json SOURCES console/api_json.c USES tide_billing tide_json) # tidectl prints it, too
 tide_library(tide_console
-    SOURCES console/*.c
+    SOURCES console/*.c console/oidc/*.c
     EXCEPT console/api_json.c
-    USES tide_meta tide_health tide_http_admin tide_api_json)
+    USES tide_meta tide_health tide_http_admin tide_api_json PkgConfig::cjose)
 tide_test(console_tests
     SOURCES console/tests/*.c health/core/tests/*.c capacity/core/tests/*.c tests/meta_fixture.c USES tide_console tide_env_sim)
 tide_fuzz(fuzz_console SOURCES fuzz/fuzz_console.c CORPUS fuzz/corpus_console USES tide_console)
@@ -67,7 +67,7 @@ tide_test(voters_sim_tests COST 2
     SOURCES tests/meta_fixture.c tests/test_leader.c voters/tests/test_succession.c voters/tests/test_survivor.c voters/tests/test_voters.c voters/tests/test_voters_bad.c voters/tests/test_voters_change.c tests/voters_fixture.c tests/voters_watch.c security/tests/test_seal_keeper.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
-    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c state/cold/tests/*.c state/store/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_fitness.c tests/test_lease.c tests/test_space_rule.c voters/tests/test_voters_rule.c
+    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c state/cold/tests/*.c state/logins/tests/*.c state/store/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_fitness.c tests/test_lease.c tests/test_space_rule.c voters/tests/test_voters_rule.c
     EXCEPT state/tests/test_fsm_bill.c elastic/tests/test_sleep.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_raft SOURCES fuzz/fuzz_raft.c CORPUS fuzz/corpus_raft USES tide_meta)

@@ -1,10 +1,13 @@
 /* tidemq-meta: one metadata node with its console. SIGTERM and SIGINT close it in order; a
  * leader hands over first. */
 #include "base/env_uv/env_uv_child.h"
+#include "base/env_uv/env_uv_http.h"
 #include "base/sql.h"
 #include "base/text.h"
 #include "meta/elastic/autoscaler.h"
 #include "meta/console/console.h"
+#include "meta/console/oidc/oidc_keys.h"
+#include "meta/console/oidc/oidc_roles.h"
 #include "meta/node/metadata_node.h"
 #include "meta/security/seal.h"
 #include "meta/state/token.h"
@@ -295,6 +298,12 @@ static void config_check(const struct program *program, const struct meta_config
         program_die(program, "%s", autoscaler_check(config));
     if (upgrade_check(config->finalize) != NULL)
         program_die(program, "%s", upgrade_check(config->finalize));
+    if (oidc_keys_check(config) != NULL)
+        program_die(program, "%s", oidc_keys_check(config));
+    if (oidc_roles_fault(config->oidc_roles) != NULL)
+        program_die(program,
+            "--oidc-roles: \"%s\" does not begin with GROUP=ROLE. A role is administrator, viewer, "
+            "INSTANCE:owner or INSTANCE:viewer", oidc_roles_fault(config->oidc_roles));
     if (config->data[0] == 0)
         program_die(program, "--data: names no directory; see --help");
     if (config->ack_quorum > config->replicas)
@@ -367,11 +376,13 @@ int main(int argc, char **argv)
         .on_failed = on_failed,
         .context = &self };
     self.node = metadata_node_create(&options);
+    env_uv_http_start(program->env);
     self.console = console_create(self.node, &options, env_uv_child_runner());
     secrets_load(program);
     program->waits_for = waits_for;
     program_run(program);
 
+    env_uv_http_stop(program->env);
     tls_context_destroy(program->tls);
     tls_context_destroy(self.public_tls);
     mem_free(program->env->mem, self.public_pem);

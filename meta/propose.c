@@ -131,6 +131,17 @@ static MUST_USE enum status prepare(struct propose *propose, const struct tls_pe
     return writer_done(entry);
 }
 
+enum status propose_prepare(struct propose *propose, const struct tls_peer *peer,
+    struct propose_command *op, struct bytes *out)
+{
+    struct writer entry = writer_make(op->entry, sizeof(op->entry));
+
+    ASSERT(op->command.type != META_CLUSTER_TIME); /* its preparation sets the clock */
+    TRY(prepare(propose, peer, op, &entry));
+    *out = writer_slice(&entry);
+    return STATUS_OK;
+}
+
 /* ---- 4. propose ------------------------------------------------------------------------------ */
 
 static void on_refused(struct env_req *req);

@@ -51,6 +51,9 @@ struct propose_command {
 /* `peer` NULL: the leader's own command. */
 void propose_submit(
     struct propose *propose, const struct tls_peer *peer, struct propose_command *op);
+/* Only makes the entry, in op->entry, for a dry run. Not OK: it is refused, with op->why. */
+MUST_USE enum status propose_prepare(struct propose *propose, const struct tls_peer *peer,
+    struct propose_command *op, struct bytes *out);
 /* Memory for a command of the leader's own: `size_bytes` that begin with a struct propose_command.
  * Fill it in and submit it. It counts in *count until `done` (may be NULL), and is freed after. */
 void *propose_create(

@@ -21,7 +21,8 @@
 
 struct access_key {
     uint64_t user;
-    struct hmac_key *key;
+    struct hmac_key *key, *old_key; /* NULL: not prepared yet */
+    uint64_t old_used_ms;           /* when this node last accepted the old secret */
     bool is_exposed; /* and that was logged */
     UT_hash_handle hh;
 };
@@ -113,10 +114,20 @@ struct access *access_create(
     return access;
 }
 
+static void key_clear(struct access_key *entry)
+{
+    if (entry->key != NULL)
+        hmac_key_destroy(entry->key);
+    if (entry->old_key != NULL)
+        hmac_key_destroy(entry->old_key);
+    entry->key = entry->old_key = NULL;
+    entry->is_exposed = false;
+}
+
 static void key_drop(struct access *access, struct access_key *entry)
 {
     HASH_DELETE(hh, access->keys, entry);
-    hmac_key_destroy(entry->key);
+    key_clear(entry);
     mem_free(access->env->mem, entry);
 }
 
@@ -144,11 +155,13 @@ void access_forget_user(struct access *access, struct user_id user)
     list_lengths(access);
     memset(access->proofs, 0, sizeof(access->proofs));
     HASH_FIND(hh, access->keys, &user.value, sizeof(user.value), entry);
-    if (entry != NULL)
+    if (entry != NULL && row != NULL)
+        key_clear(entry);
+    else if (entry != NULL)
         key_drop(access, entry);
 }
 
-static struct hmac_key *key_of(struct access *access, const struct view_user *user)
+static struct access_key *entry_of(struct access *access, const struct view_user *user)
 {
     struct access_key *entry;
 
@@ -156,11 +169,52 @@ static struct hmac_key *key_of(struct access *access, const struct view_user *us
     if (entry == NULL) {
         entry = (struct access_key *)mem_alloc(access->env->mem, sizeof(*entry));
         entry->user = user->id.value;
-        entry->key =
-            hmac_key_create(access->env->mem, HMAC_SHA1, bytes_from_text(user->secret_key));
         HASH_ADD(hh, access->keys, user, sizeof(entry->user), entry);
     }
+    return entry;
+}
+
+static struct hmac_key *key_of(struct access *access, const struct view_user *user)
+{
+    struct access_key *entry = entry_of(access, user);
+
+    if (entry->key == NULL)
+        entry->key =
+            hmac_key_create(access->env->mem, HMAC_SHA1, bytes_from_text(user->secret_key));
     return entry->key;
+}
+
+static bool has_old_secret(const struct access *access, const struct view_user *user)
+{
+    return user->old_secret_key[0] != 0 &&
+           (cluster_view_time_ms(access->view) < user->old_until_ms ||
+               BUG(access->env, old_secret_never_ends));
+}
+
+static bool is_signed_with_old(struct access *access, const struct view_user *user,
+    const struct access_classic *request, const uint8_t *theirs)
+{
+    uint8_t ours[HMAC_SHA1];
+
+    if (!has_old_secret(access, user))
+        return false;
+    struct access_key *entry = entry_of(access, user);
+    if (entry->old_key == NULL)
+        entry->old_key =
+            hmac_key_create(access->env->mem, HMAC_SHA1, bytes_from_text(user->old_secret_key));
+    hmac_sign_pair(entry->old_key, request->fields, request->body, ours);
+    if (!hmac_equal(ours, theirs, sizeof(ours)))
+        return false;
+    entry->old_used_ms = cluster_view_time_ms(access->view);
+    return true;
+}
+
+uint64_t access_old_used_ms(const struct access *access, struct user_id user)
+{
+    const struct access_key *entry;
+
+    HASH_FIND(hh, access->keys, &user.value, sizeof(user.value), entry);
+    return entry == NULL ? 0 : entry->old_used_ms;
 }
 
 /* Returns the user with the longest network that contains the source, or NULL. */
@@ -263,9 +317,9 @@ static enum status refuse(char *text, const char *sentence)
     return STATUS_UNAUTHENTICATED;
 }
 
-static uint64_t secret_hash(const struct access *access, const struct view_user *user)
+static uint64_t secret_hash(const struct access *access, const char *secret)
 {
-    return checksum_xxh3_seeded(bytes_from_text(user->secret_key), access->seed);
+    return checksum_xxh3_seeded(bytes_from_text(secret), access->seed);
 }
 
 bool access_holds(struct access *access, const struct access_grant *grant)
@@ -281,7 +335,10 @@ bool access_holds(struct access *access, const struct access_grant *grant)
     if (grant->user.value == 0)
         return true;
     const struct view_user *user = cluster_view_user_by_id(access->view, grant->user);
-    return user != NULL && user->enabled && secret_hash(access, user) == grant->secret;
+    return user != NULL && user->enabled &&
+           (secret_hash(access, user->secret_key) == grant->secret ||
+               (has_old_secret(access, user) &&
+                   secret_hash(access, user->old_secret_key) == grant->secret));
 }
 
 const struct view_user *access_user(const struct access *access, const struct access_grant *grant)
@@ -295,7 +352,8 @@ const struct view_user *access_user(const struct access *access, const struct ac
 
 static bool has_no_rules(const struct view_user *user)
 {
-    return user == NULL || (!user->is_restricted && user->rules.size_bytes == 0);
+    return user == NULL || (!user->is_restricted && user->rules.size_bytes == 0 &&
+                               user->role != ACCESS_ROLE_VIEWER);
 }
 
 static struct access_grant grant_of(const struct access *access, const struct view_user *user)
@@ -397,10 +455,13 @@ static MUST_USE enum status verify(struct access *access, const struct access_cl
         memcpy(ours, request->expected.mac, sizeof(ours));
     else
         hmac_sign_pair(key_of(access, user), request->fields, request->body, ours);
-    if (!hmac_equal(ours, theirs, sizeof(ours)) || !user->enabled)
+    bool is_current = hmac_equal(ours, theirs, sizeof(ours));
+    if (!user->enabled || !(is_current || is_signed_with_old(access, user, request, theirs)))
         return refuse(text, "the access key or the signature is wrong");
     *out = grant_of(access, user);
-    out->secret = secret_hash(access, user);
+    out->secret = secret_hash(access, is_current ? user->secret_key : user->old_secret_key);
+    if (!is_current) /* It ends with time, and each of its uses is noted. */
+        out->version = 0;
     return BUG(access->env, tenant_crossed) ? grant_default(access, out, text) : STATUS_OK;
 }
 
@@ -445,7 +506,7 @@ enum status access_authenticate(struct access *access, const struct access_reque
         *out = proof->grant;
     } else {
         TRY(authenticate_header(access, request, out, unknown_user, text));
-        if (out->user.value != 0 && !out->is_unsigned)
+        if (out->user.value != 0 && !out->is_unsigned && out->version != 0)
             proof_keep(proof, request, hash, out);
     }
     out->source = request->source;
@@ -525,9 +586,7 @@ static struct access_policy policy_of(const struct view_user *user)
 {
     if (user == NULL)
         return (struct access_policy){ .is_restricted = false };
-    return (struct access_policy){
-        .rules = user->rules, .is_restricted = user->is_restricted, .is_admin = user->is_admin
-    };
+    return ACCESS_POLICY_OF(user);
 }
 
 bool access_allows(const struct access *access, const struct access_grant *grant, unsigned actions,
@@ -559,7 +618,7 @@ void access_explain(const struct access *access, const struct access_grant *gran
     else if (actions == ACCESS_DELETE)
         (void)text_format(text, text_bytes,
             "only a user with the right delete may do this; to allow it without credentials, "
-            "create the user anonymous, and give it rights with tidectl acl grant");
+            "run: tidectl user create anonymous --role owner");
     else
         (void)text_format(text, text_bytes,
             "only admin users may do this; to allow it without credentials, run: "

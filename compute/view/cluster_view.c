@@ -259,7 +259,12 @@ static void fill_user(struct mem *mem, struct view_user *to, const struct meta_u
         .instance = row->instance,
         .enabled = row->enabled,
         .is_admin = row->is_admin,
-        .is_restricted = row->is_restricted };
+        .is_restricted = row->is_restricted,
+        .role = row->role,
+        .rotated_ms = row->rotated_ms,
+        .old_until_ms = row->old_until_ms,
+        .old_used_ms = row->old_used_ms };
+    (void)text_copy(to->old_secret_key, sizeof(to->old_secret_key), row->old_secret_key);
     (void)text_copy(to->access_key, sizeof(to->access_key), row->access_key);
     (void)text_copy(to->secret_key, sizeof(to->secret_key), row->secret_key);
     if (networks_bytes + rules_bytes == 0)

@@ -93,7 +93,10 @@ struct view_user {
     struct instance_id instance;
     char access_key[NAME_BYTES_MAX + 1];
     char secret_key[NAME_BYTES_MAX + 1];
+    char old_secret_key[NAME_BYTES_MAX + 1];
+    uint64_t rotated_ms, old_until_ms, old_used_ms;
     bool enabled, is_admin, is_restricted;
+    uint8_t role;
     struct bytes networks, rules; /* as in meta_user; they point into `access` */
     uint8_t *access;              /* owned */
 };

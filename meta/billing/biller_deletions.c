@@ -22,7 +22,8 @@ static bool will_delete(
     struct meta_row row;
 
     return command->type == META_INSTANCE_DELETE && command->row.table == META_TABLE_INSTANCE &&
-           (peer->role == TLS_ROLE_NONE || peer->role == TLS_ROLE_OPERATOR) &&
+           (peer->role == TLS_ROLE_NONE || peer->role == TLS_ROLE_OPERATOR ||
+               (peer->role == TLS_ROLE_META && command->actor.size_bytes > 0)) &&
            store_get(biller->propose->store, store_scratch(biller->propose->store),
                META_TABLE_INSTANCE, command->row.instance.id.value, 0, &row) == STATUS_OK &&
            bytes_equal(row.instance.name, command->row.instance.name);

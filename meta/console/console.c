@@ -105,9 +105,11 @@ static const char *why_not_open(const struct console *console)
 }
 
 /* Returns NULL if this request's sender may make changes, else the reason. */
-static const char *why_no_changes(
-    const struct console *console, const struct http_admin_request *request)
+static const char *why_no_changes(const struct console *console,
+    const struct http_admin_request *request, const struct console_login *login)
 {
+    if (console_login_is_viewer(login))
+        return "this login has the role viewer, which may not change anything";
     if (console->config->console_read_only)
         return "the console is read-only, because the metadata node runs with --console-read-only";
     if (!request->is_secure && !console->config->console_open_changes)
@@ -152,7 +154,7 @@ static bool may_see_figures(struct console *console, struct http_admin_request *
     const struct console_login *login, struct bytes instance)
 {
     const struct meta_user *user = &login->user;
-    const struct access_policy policy = { user->rules, user->is_restricted, user->is_admin };
+    const struct access_policy policy = ACCESS_POLICY_OF(user);
     struct access_question question = {
         .actions = ACCESS_GET, .resource = ACCESS_TOPIC, .name = BYTES_LITERAL("*")
     };
@@ -172,7 +174,7 @@ static void serve_session(
     struct console *console, struct http_admin_request *request, const struct console_login *login)
 {
     struct instance_id user = login->user.instance;
-    const char *why = why_no_changes(console, request);
+    const char *why = why_no_changes(console, request, login);
     struct meta_row row;
 
     if (user.value != 0 && store_get(console->store, &console->arena, META_TABLE_INSTANCE,
@@ -182,7 +184,9 @@ static void serve_session(
     }
     struct json_value *object = json_make_object();
     json_put_text(object, "user", request->is_secure ? login->name : NULL);
-    json_put_bool(object, "isOperator", user.value == 0);
+    json_put_bool(object, "isOperator", login->cluster_role != CLUSTER_ROLE_NONE);
+    json_put_text(object, "role", console_login_role(login));
+    json_put_bool(object, "isPerson", login->roles != NULL);
     if (user.value != 0)
         json_put_bytes(object, "instance", row.instance.name);
     else
@@ -225,7 +229,8 @@ static void serve(struct console *console, struct http_admin_request *request,
         status = console_rows_compute(console, &value);
         break;
     case CONSOLE_HEALTH:
-        console_health(console, request, user);
+        console_health(console, request,
+            login->cluster_role != CLUSTER_ROLE_NONE ? (struct instance_id){ 0 } : user);
         return;
     case CONSOLE_SESSION:
         serve_session(console, request, login);
@@ -233,8 +238,11 @@ static void serve(struct console *console, struct http_admin_request *request,
     case CONSOLE_LOGIN:
         console_login_issue(console, request, login);
         return;
+    case CONSOLE_LOGOUT:
+        console_login_end(console, request, login);
+        return;
     case CONSOLE_INSTANCES:
-        status = console_rows_instances(console, user, &value);
+        status = console_rows_instances(console, login, &value);
         break;
     case CONSOLE_CAPACITY:
         status = console_rows_capacity(console, &row.instance, &value);
@@ -257,12 +265,12 @@ static void serve(struct console *console, struct http_admin_request *request,
 static void serve_child(
     struct console *console, struct http_admin_request *request, const struct console_login *login)
 {
-    const char *why = is_reading(request) ? NULL : why_no_changes(console, request);
+    const char *why = is_reading(request) ? NULL : why_no_changes(console, request, login);
 
     if (why != NULL)
         console_refuse(console, request, CONSOLE_FORBIDDEN, why);
     else
-        console_child_ask(console, request, login->user.instance, login->name);
+        console_child_ask(console, request, login);
 }
 
 /* `route` is NULL for one that a child answers. */
@@ -281,20 +289,24 @@ static void serve_login(
 {
     struct console_login login = { .name = "" };
     uint64_t begun_ns = env_now_ns(console->env);
-    char peer[ENV_HOST_BYTES_MAX];
 
-    (void)text_copy(peer, sizeof(peer), bytes_from_text(request->peer)); /* an answer ends it */
-    if (!console_login_admit(console, request, &login))
-        return;
-    serve_any(console, request, route, &login);
-    console_access_charge(&console->debts, peer, env_now_ms(console->env),
-        (env_now_ns(console->env) - begun_ns) * LOOP_PARTS / 1000000u);
+    if (console_login_admit(console, request, &login)) {
+        serve_any(console, request, route, &login);
+        console_access_charge(&console->debts, login.debtor, env_now_ms(console->env),
+            (env_now_ns(console->env) - begun_ns) * LOOP_PARTS / 1000000u);
+    }
+    json_release(login.roles);
+}
+
+static bool takes_post(const struct console_route *route)
+{
+    return route->noun == CONSOLE_LOGIN || route->noun == CONSOLE_LOGOUT;
 }
 
 static void serve_api(
     struct console *console, struct http_admin_request *request, const struct console_route *route)
 {
-    bool is_login = route != NULL && route->noun == CONSOLE_LOGIN;
+    bool is_login = route != NULL && takes_post(route);
     /* Before the login: a foreign page must not run up the address's debt. */
     const char *why = route == NULL || is_login ? why_forged(request, is_login) : NULL;
 
@@ -305,7 +317,8 @@ static void serve_api(
     else if (request->is_secure)
         serve_login(console, request, route);
     else
-        serve_any(console, request, route, &(struct console_login){ .name = LOCAL });
+        serve_any(console, request, route,
+            &(struct console_login){ .name = LOCAL, .cluster_role = CLUSTER_ROLE_OPERATOR });
 }
 
 void console_on_request(struct console *console, struct http_admin_request *request)
@@ -316,8 +329,9 @@ void console_on_request(struct console *console, struct http_admin_request *requ
     const char *type = NULL;
     struct bytes body = BYTES_NONE;
     bool is_file = console_files_find(request->path, &type, &body);
-    bool is_own = console_route_parse(request->path, &route) == STATUS_OK;
-    bool is_login = is_own && route.noun == CONSOLE_LOGIN;
+    bool is_own = console_route_parse(request->path, &route) == STATUS_OK &&
+                  (route.noun != CONSOLE_INSTANCES || is_reading(request));
+    bool is_login = is_own && takes_post(&route);
     bool is_for_child = !is_file && !is_own && strncmp(request->path, API, strlen(API)) == 0 &&
                         !console_route_is_of_figures(request->encoded_path);
 
@@ -377,6 +391,11 @@ struct console *console_create(struct metadata_node *voter,
     peers_init(&console->voters, options, TLS_ROLE_META);
     peers_init(&console->owners, options, TLS_ROLE_COMPUTE);
     peers_init(&console->stores, options, TLS_ROLE_STORAGE);
+    console->issuer = (struct oidc_keys){
+        .env = console->env, .config = console->config, .on_fetched = console_person_on_keys
+    };
+    if (console->config->oidc_issuer[0] != 0)
+        oidc_keys_want(&console->issuer);
     return console;
 }
 
@@ -395,6 +414,7 @@ static void on_stores_closed(void *context)
     ASSERT(console->waiting.total == 0);
     console_share_deinit(&console->share);
     mem_free(console->env->mem, console->health);
+    json_release(console->issuer.set);
     arena_deinit(&console->arena);
     explicit_bzero(console->password, sizeof(console->password));
     explicit_bzero(&console->process_key, sizeof(console->process_key));
@@ -418,7 +438,7 @@ static void on_voters_closed(void *context)
 
 void console_close_step(struct console *console)
 {
-    if (console->closed != NULL && console->jobs == NULL)
+    if (console->closed != NULL && console->jobs == NULL && !console->issuer.is_fetching)
         rpc_peers_close(console->voters, on_voters_closed, console);
 }
 
@@ -427,5 +447,6 @@ void console_close(struct console *console, void (*closed)(void *context), void 
 {
     console->closed = closed;
     console->closed_context = context;
+    oidc_keys_stop(&console->issuer);
     console_close_step(console);
 }

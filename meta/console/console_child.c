@@ -30,7 +30,7 @@ struct console_job {
     struct child child;
     char *head;                /* the first line of the child's input */
     struct instance_id tenant; /* 0: an operator */
-    char actor[NAME_BYTES_MAX + 1];
+    char actor[NAME_BYTES_MAX + 1], debtor[NAME_BYTES_MAX + 1];
     char addresses[ADDRESSES_BYTES]; /* of the voters */
     bool is_running, is_tail, is_change;
 };
@@ -63,7 +63,7 @@ static void query_visit(struct bytes name, struct bytes value, void *context)
 
 /* Returns the line, which the caller frees, or NULL if the URL cannot be put into one. */
 static char *head_make(
-    struct mem *mem, const struct http_admin_request *request, const char *user, const char *actor)
+    struct mem *mem, const struct http_admin_request *request, const struct console_login *login)
 {
     struct query query = { mem, json_make_object(), false };
     struct json_value *head = json_make_object();
@@ -73,8 +73,10 @@ static char *head_make(
     json_put_text(head, "method", request->method);
     json_put_text(head, "path", request->encoded_path);
     json_put(head, "query", query.object);
-    json_put_text(head, "user", user);
-    json_put_text(head, "actor", actor);
+    json_put_text(head, "user", login->user.instance.value != 0 ? login->name : "");
+    json_put_text(head, "actor", login->name);
+    json_put_text(head, "role", console_login_role(login));
+    json_put_text(head, "instance", login->instance);
     json_put_text(head, "peer", request->peer);
     if (!query.is_bad && is_text(bytes_from_text(request->encoded_path))) {
         line = json_print(mem, head, JSON_STYLE_WIRE);
@@ -298,8 +300,8 @@ static void job_on_done(struct child *child)
     struct console *console = job->console;
 
     if (job->request != NULL && job->request->is_secure)
-        console_access_charge(&console->debts, job->request->peer, env_now_ms(console->env),
-            child->cpu_ms * CORE_PARTS);
+        console_access_charge(
+            &console->debts, job->debtor, env_now_ms(console->env), child->cpu_ms * CORE_PARTS);
     if (job->request != NULL)
         job_answer(job);
     job_destroy(job);
@@ -319,19 +321,21 @@ static void job_on_cancel(struct http_admin_request *request)
         job_destroy(job);
 }
 
-void console_child_ask(struct console *console, struct http_admin_request *request,
-    struct instance_id tenant, const char *actor)
+void console_child_ask(
+    struct console *console, struct http_admin_request *request, const struct console_login *login)
 {
+    struct instance_id tenant = login->user.instance;
     struct console_job *job = (struct console_job *)mem_alloc(console->env->mem, sizeof(*job));
     const char *last = strrchr(request->path, '/');
 
     job->console = console;
     job->request = request;
-    job->head = head_make(console->env->mem, request, tenant.value != 0 ? actor : "", actor);
+    job->head = head_make(console->env->mem, request, login);
     job->tenant = tenant;
     job->is_tail = last != NULL && strcmp(last, "/tail") == 0;
     job->is_change = strcmp(request->method, "GET") != 0;
-    (void)text_copy(job->actor, sizeof(job->actor), bytes_from_text(actor));
+    memcpy(job->actor, login->name, sizeof(job->actor));
+    memcpy(job->debtor, login->debtor, sizeof(job->debtor));
     if (tenant.value != 0)
         console_share_note_request(&console->share, tenant.value, env_now_ms(console->env));
     bool may_run = job_may_run(job), may_wait = job_may_wait(job);

@@ -6,10 +6,15 @@
 #include "meta/console/console_access.h"
 #include "meta/console/console_share.h"
 #include "meta/console/console_token.h"
+#include "meta/console/oidc/oidc_keys.h"
+#include "meta/state/logins/logouts.h"
 #include "meta/state/store/store.h"
+#include "net/proto/access_rule.h"
+#include "net/proto/api_key.h"
 #include "net/rpc/rpc_peers.h"
 
 #define CONSOLE_OPERATOR "@operator" /* no access key has an @ */
+#define CONSOLE_KEY_USER "@key"      /* with an API key as its password */
 
 enum console_code {
     CONSOLE_OK = 200,
@@ -18,6 +23,7 @@ enum console_code {
     CONSOLE_FORBIDDEN = 403,
     CONSOLE_NOT_FOUND = 404,
     CONSOLE_NOT_ALLOWED = 405,
+    CONSOLE_CONFLICT = 409,
     CONSOLE_TOO_MANY = 429,
     CONSOLE_BAD_GATEWAY = 502,
     CONSOLE_UNAVAILABLE = 503,
@@ -26,6 +32,7 @@ enum console_code {
 
 struct console_health;
 struct console_job;
+struct console_key_wait;
 
 struct console {
     struct env *env; /* borrowed, as the next two */
@@ -45,6 +52,11 @@ struct console {
     uint64_t failed_child_count;
     char password[CONSOLE_PASSWORD_BYTES_MAX + 1];
     struct seal_key process_key; /* see CONSOLE_SIGNER_PROCESS */
+    struct oidc_keys issuer;
+    struct console_key_wait *key_waits; /* requests that wait for the issuer's keys */
+    uint32_t key_wait_count;
+    uint64_t refused_token_count;
+    bool is_noting_old; /* a command about the use of an old secret is in flight */
     void (*closed)(void *context);
     void *closed_context;
 };
@@ -62,18 +74,46 @@ void console_refuse_crowded(struct console *console, struct http_admin_request *
     struct instance_id user, enum console_code code, const char *why);
 void console_refuse_unreadable(struct console *console, struct http_admin_request *request);
 
-/* The sender of a request. */
+/* The sender of a request. A person who has roles in several places acts in one of them. */
 struct console_login {
-    char name[NAME_BYTES_MAX + 1]; /* as the audit log shows it */
-    struct meta_user user;         /* without its secret; all zeros for an operator */
+    char name[NAME_BYTES_MAX + 1];   /* as the audit log shows it */
+    char debtor[NAME_BYTES_MAX + 1]; /* who is charged for the request: its address, or a person */
+    struct meta_user user;           /* without secrets; all zeros unless it acts in an instance */
+    enum cluster_role cluster_role;
+    struct logout token;      /* all zeros unless it has shown a token of the console */
+    uint64_t until_ms;        /* when the secret that it has shown ends; 0: never */
+    struct json_value *roles; /* of a person, by instance; owned. NULL for any other login */
+    char instance[NAME_BYTES_MAX + 1]; /* in which a person acts */
 };
 
-/* console_login.c. Authenticates a request. Returns false if it has refused the request. */
+static inline bool console_login_is_viewer(const struct console_login *login)
+{
+    return login->user.instance.value != 0 ? login->user.role == ACCESS_ROLE_VIEWER
+                                           : login->cluster_role <= CLUSTER_ROLE_VIEWER;
+}
+
+/* Returns the name of the role in which it acts, or NULL for a user without one. */
+static inline const char *console_login_role(const struct console_login *login)
+{
+    return login->user.instance.value != 0 ? access_role_name((enum access_role)login->user.role)
+                                           : cluster_role_name(login->cluster_role);
+}
+
+/* console_login.c. Authenticates a request. Returns false if it has refused the request, or lets it
+ * wait. The caller releases out->roles in any case. */
 bool console_login_admit(
     struct console *console, struct http_admin_request *request, struct console_login *out);
 /* Ends the request with a new token for `login`, which has been admitted. */
 void console_login_issue(
     struct console *console, struct http_admin_request *request, const struct console_login *login);
+/* Ends the login's token, and then the request. */
+void console_login_end(
+    struct console *console, struct http_admin_request *request, const struct console_login *login);
+
+/* console_person.c. Does what console_login_admit() does, for a token of the issuer. */
+bool console_person_admit(
+    struct console *console, struct http_admin_request *request, struct console_login *out);
+void console_person_on_keys(struct oidc_keys *keys);
 
 /* console_rows.c: answers from rows alone. `user` is the instance of who asks; 0: an operator.
  * *out is the caller's to release, also after a failure. */
@@ -85,7 +125,7 @@ MUST_USE enum status console_rows_cluster(
     struct console *console, struct instance_id user, struct json_value **out);
 MUST_USE enum status console_rows_compute(struct console *console, struct json_value **out);
 MUST_USE enum status console_rows_instances(
-    struct console *console, struct instance_id user, struct json_value **out);
+    struct console *console, const struct console_login *login, struct json_value **out);
 MUST_USE enum status console_rows_capacity(
     struct console *console, const struct meta_instance *instance, struct json_value **out);
 
@@ -113,11 +153,11 @@ void console_bill(struct console *console, struct http_admin_request *request,
 void console_health(
     struct console *console, struct http_admin_request *request, struct instance_id user);
 
-/* console_child.c: answers of tidectl. `tenant` is 0 for an operator. `actor` is the name in the
- * audit, which is a tenant's access key. It ends the request, now or later. */
-void console_child_ask(struct console *console, struct http_admin_request *request,
-    struct instance_id tenant, const char *actor);
-/* console.c: goes on with console_close(), if that has been called and no child is left. */
+/* console_child.c: answers of tidectl. It ends the request, now or later. */
+void console_child_ask(
+    struct console *console, struct http_admin_request *request, const struct console_login *login);
+/* console.c: goes on with console_close(), if that has been called and nothing is left to
+ * wait for. */
 void console_close_step(struct console *console);
 
 /* console_files.c: a file of the page. False: there is none at that path. */

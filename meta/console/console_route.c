@@ -13,6 +13,7 @@ static const char PATHS[][32] = {
     [CONSOLE_HEALTH] = "/api/v1/health",
     [CONSOLE_SESSION] = "/api/v1/session",
     [CONSOLE_LOGIN] = "/api/v1/login",
+    [CONSOLE_LOGOUT] = "/api/v1/logout",
     [CONSOLE_INSTANCES] = "/api/v1/instances",
     [CONSOLE_CAPACITY] = "/capacity",
     [CONSOLE_USAGE] = "/usage",
@@ -52,6 +53,17 @@ bool console_route_is_of_figures(const char *encoded_path)
             return true;
     }
     return false;
+}
+
+struct bytes console_route_instance(const char *path, const char *asked)
+{
+    if (strncmp(path, OF_INSTANCE, sizeof(OF_INSTANCE) - 1) == 0) {
+        path += sizeof(OF_INSTANCE) - 1;
+        return bytes_make(path, strcspn(path, "/"));
+    }
+    bool is_asked =
+        strcmp(path, PATHS[CONSOLE_SESSION]) == 0 || strcmp(path, PATHS[CONSOLE_HEALTH]) == 0;
+    return is_asked && asked != NULL ? bytes_from_text(asked) : BYTES_NONE;
 }
 
 enum status console_route_since(const char *text, uint32_t *out)

@@ -12,7 +12,8 @@ enum console_noun {
     CONSOLE_COMPUTE,
     CONSOLE_HEALTH,
     CONSOLE_SESSION,
-    CONSOLE_LOGIN, /* the only one that takes POST */
+    CONSOLE_LOGIN, /* only this one and the next take POST */
+    CONSOLE_LOGOUT,
     CONSOLE_INSTANCES,
     CONSOLE_CAPACITY, /* this one and those below are of an instance */
     CONSOLE_USAGE,
@@ -28,5 +29,8 @@ struct console_route {
 MUST_USE enum status console_route_parse(const char *path, struct console_route *out);
 /* Returns true for a path of an instance's figures, also if no instance can have that name. */
 bool console_route_is_of_figures(const char *encoded_path);
+/* Returns the name of the instance that a request is about: the one in its path, or for a session
+ * and the health the `asked` one, which may be NULL. */
+struct bytes console_route_instance(const char *path, const char *asked);
 /* "90", "90s", "5m" or "1h" in seconds; NULL is all that is kept. INVALID: 0, or more than that. */
 MUST_USE enum status console_route_since(const char *text, uint32_t *out);

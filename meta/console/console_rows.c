@@ -124,14 +124,35 @@ static bool instance_visit(void *context, const struct meta_row *row, struct byt
     return true;
 }
 
+struct person_search {
+    struct console *console;
+    struct json_value *array;
+};
+
+static void role_visit(const char *instance, UNUSED const struct json_value *role, void *context)
+{
+    const struct person_search *search = (const struct person_search *)context;
+    struct store *store = search->console->store;
+    struct meta_row row;
+
+    if (store_find(store, store_scratch(store), META_TABLE_INSTANCE, 0, bytes_from_text(instance),
+            &row) == STATUS_OK)
+        (void)instance_visit(search->array, &row, BYTES_NONE);
+}
+
 enum status console_rows_instances(
-    struct console *console, struct instance_id user, struct json_value **out)
+    struct console *console, const struct console_login *login, struct json_value **out)
 {
     struct json_value *array = *out = json_make_array();
+    struct instance_id user = login->user.instance;
     struct meta_row row;
 
     if (user.value == 0)
         return console_rows_each(console, META_TABLE_INSTANCE, instance_visit, array);
+    if (login->roles != NULL) {
+        json_each_member(login->roles, role_visit, &(struct person_search){ console, array });
+        return STATUS_OK;
+    }
     enum status status =
         store_get(console->store, &console->arena, META_TABLE_INSTANCE, user.value, 0, &row);
     if (status == STATUS_OK)

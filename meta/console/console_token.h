@@ -1,10 +1,10 @@
-/* Core. A login token stands in for a login's secret until it expires. No node stores it. It is the
- * lower-case hex of these bytes:
+/* Core. A login token stands in for a login's secret until it expires, or until a logout.
+ * It is the lower-case hex of these bytes:
  *
  *    0 signer      u8, enum console_signer
  *    1 expires_ms  u64, little endian, by the clock of the node that issued it
  *    9 mac         32 bytes of HMAC-SHA256
- *   41 login       an access key, or "@operator"
+ *   41 login       an access key, "@operator", or "@key:" and the name of an API key
  *
  * The MAC covers the other fields and the login's current secret, so a new secret revokes the
  * token. Its key is known only to metadata nodes, so a token cannot be used to test guesses of the

@@ -200,6 +200,7 @@ void service_note_denied(struct metadata_node *node, const struct tls_peer *peer
 
 /* service_command.c */
 void service_command_on_request(struct rpc_request *rpc, void *context); /* META_COMMAND */
+void service_command_on_try(struct rpc_request *rpc, void *context);     /* META_TRY */
 /* A renewal came, or the node closes: answers may not have to wait any more. */
 void service_command_on_watched(struct metadata_node *node);
 

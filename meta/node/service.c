@@ -298,6 +298,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     node->revoked.context = node;
     revoked_screen(&node->revoked, server);
     rpc_server_handle(server, META_COMMAND, NODES | OPERATOR, service_command_on_request, node);
+    rpc_server_handle(server, META_TRY, READERS, service_command_on_try, node);
     rpc_server_handle(server, META_WATCH, NODES | OPERATOR, on_watch, node);
     rpc_server_handle(server, META_RENEW, NODES, on_renew, node);
     rpc_server_handle(server, META_BARRIER, NODES | OPERATOR, service_barrier_on_request, node);
@@ -323,6 +324,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, WITNESS_RECOVER, OPERATOR, recover_on_request, &node->recover);
     rpc_server_handle(server, BACKUP_META, OPERATOR, service_backup_on_request, node);
     rpc_server_handle(server, META_OPERATORS, OPERATOR, service_operators_on_request, node);
+    rpc_server_handle(server, META_API_KEYS, OPERATOR, service_operators_on_request, node);
     rpc_server_handle(server, MIRROR_STATE_READ, READERS, service_mirrors_on_request, node);
     rpc_server_handle(server, META_LEDGER, READERS, on_duty, node);
     rpc_server_handle(server, EVENTS_READ, READERS, events_service_on_read, &node->events);

@@ -140,6 +140,56 @@ void service_command_on_request(struct rpc_request *rpc, void *context)
         propose_submit(&node->propose, &rpc->peer, &request->op);
 }
 
+/* ---- a dry run: steps 1 to 3 and 6, in a transaction that is rolled back --------------------- */
+
+static void try_prepared(struct metadata_node *node, struct rpc_request *rpc, struct bytes entry)
+{
+    char text[META_TEXT_BYTES_MAX], shown[META_TEXT_BYTES_MAX + 1];
+    struct fsm_answer result;
+    struct meta_answer head;
+    enum status status = fsm_try(node->fsm, entry, &result);
+
+    if (status == STATUS_OK)
+        status = meta_answer_decode(result.payload, &head);
+    if (status != STATUS_OK) {
+        answer_text(rpc, STATUS_UNAVAILABLE, "the node is stopping");
+        metadata_node_fail(node, status, "%s: state.db failed in a dry run (%s)",
+            node->config->data, status_text(status));
+        return;
+    }
+    (void)text_copy(shown, sizeof(shown),
+        result.status == STATUS_OK ? head.text : fsm_text_reword(head.text, text));
+    answer_text(rpc, result.status, shown);
+}
+
+static void try_now(struct rpc_request *rpc, void *context)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+    struct propose_command *op = (struct propose_command *)mem_alloc(node->env->mem, sizeof(*op));
+    struct bytes entry = BYTES_NONE;
+    enum status status = decode(node, rpc, &op->command, &op->why);
+
+    if (status == STATUS_OK && !node->reconcile.is_leading)
+        status = STATUS_NOT_LEADER;
+    if (status == STATUS_OK && op->command.type == META_CLUSTER_TIME)
+        status = STATUS_UNSUPPORTED;
+    if (status == STATUS_OK)
+        status = propose_prepare(&node->propose, &rpc->peer, op, &entry);
+    if (status == STATUS_OK)
+        try_prepared(node, rpc, entry);
+    else if (status == STATUS_NOT_LEADER)
+        service_refuse(node, rpc, status);
+    else
+        answer_text(rpc, status, op->why == NULL ? status_text(status) : op->why);
+    explicit_bzero(op, sizeof(*op));
+    mem_free(node->env->mem, op);
+}
+
+void service_command_on_try(struct rpc_request *rpc, void *context)
+{
+    service_barrier_before((struct metadata_node *)context, rpc, try_now);
+}
+
 /* ---- 8. wait for the nodes ------------------------------------------------------------------- */
 
 /* Who is told that a topic exists may send to it at once, by any compute node. Renewals say how far

@@ -1,5 +1,7 @@
-/* The list of operators (net/proto/operators.h): the leader notes who asks it, and tells. */
+/* The list of operators (net/proto/operators.h): the leader notes who asks it, and tells. It
+ * tells the list of API keys in the same way. */
 #include "meta/node/metadata_node_private.h"
+#include "net/proto/api_key.h"
 #include "net/proto/operators.h"
 
 #define NOTES_MAX 4 /* in flight; who is not noted now is with its next call */
@@ -44,9 +46,12 @@ static void serve(struct rpc_request *request, void *context)
     struct metadata_node *node = (struct metadata_node *)context;
     const size_t size_bytes = (size_t)OPERATORS_MAX * OPERATORS_ENTRY_BYTES;
     struct writer out = writer_make(mem_alloc(node->env->mem, size_bytes), size_bytes);
+    uint64_t kind = request->method == META_API_KEYS ? STORE_KIND_API_KEY : STORE_KIND_OPERATOR;
 
-    enum status status = store_item_each(
-        node->store, &(struct bill_keys){ STORE_KIND_OPERATOR, 0, UINT64_MAX }, visit, &out);
+    static_assert(API_KEY_COUNT_MAX * API_KEY_ENTRY_BYTES <= OPERATORS_MAX * OPERATORS_ENTRY_BYTES,
+        "either list fits");
+    enum status status =
+        store_item_each(node->store, &(struct bill_keys){ kind, 0, UINT64_MAX }, visit, &out);
     if (status == STATUS_OK)
         status = writer_done(&out);
     rpc_request_answer(request, status, status == STATUS_OK ? writer_slice(&out) : BYTES_NONE);

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "meta/security/seal_disk.h"
 #include "meta/state/fsm_seal.h"
+#include "meta/state/fsm_user.h"
 #include "meta/state/store/store_instance.h"
 
 #define SOON_MS       20u
@@ -520,6 +521,37 @@ static MUST_USE enum status add_permits(struct seal_keeper *keeper, const struct
     return STATUS_OK;
 }
 
+/* Seals the new secret of a rotation together with the one that it replaces. If the two are equal,
+ * the command is a retry, and must not end the secret that the first attempt has kept. */
+static MUST_USE enum status wrap_with_old(struct seal_keeper *keeper, const struct seal_key *key,
+    struct meta_row *row, struct seal_row_scratch *scratch, const char **why)
+{
+    struct store *store = keeper->options.store;
+    struct meta_user *user = &row->user;
+    struct seal_row_scratch open;
+    struct meta_row stored;
+    enum status status =
+        store_find(store, store_scratch(store), META_TABLE_USER, 0, user->access_key, &stored);
+
+    user->old_secret_key = BYTES_NONE;
+    /* The state machine refuses a missing user, and a secret that is too short. */
+    if (status == STATUS_OK && stored.user.instance.value == user->instance.value &&
+        !fsm_user_is_too_short(user) &&
+        seal_row_unwrap(&keeper->file, &stored, &open) == STATUS_OK) {
+        bool is_retry = bytes_equal(stored.user.secret_key, user->secret_key);
+
+        if (!is_retry || stored.user.old_until_ms > store_time_ms(store))
+            user->old_secret_key = is_retry ? stored.user.old_secret_key : stored.user.secret_key;
+        user->id = stored.user.id;
+        user->rotated_ms = stored.user.rotated_ms;
+    }
+    bool has_space = user->old_secret_key.size_bytes == 0 || seal_row_has_space(user);
+    seal_row_wrap(keeper->env, key, row, scratch);
+    explicit_bzero(&open, sizeof(open));
+    *why = has_space ? NULL : "the old and the new secret key together have over 254 characters";
+    return has_space ? STATUS_OK : STATUS_INVALID;
+}
+
 enum status seal_keeper_prepare(
     void *context, struct meta_command *command, struct seal_row_scratch *scratch, const char **why)
 {
@@ -542,6 +574,8 @@ enum status seal_keeper_prepare(
     const struct seal_key *key = seal_keeper_key(keeper);
     if (key != NULL && command->type == META_USERS_MOVE)
         return add_permits(keeper, key, command, why);
+    if (key != NULL && command->type == META_USER_ROTATE && command->position != 0)
+        return wrap_with_old(keeper, key, row, scratch, why);
     if (key != NULL && has_point_key) {
         struct writer out = writer_make(scratch->bytes, sizeof(scratch->bytes));
 

@@ -1,4 +1,5 @@
-/* See seal_row.h. Receipt keys are sealed as they lie in the row: twice an id and its key. */
+/* See seal_row.h. Receipt keys are sealed as they lie in the row: twice an id and its key. A
+ * user's old secret follows its current one, after a zero byte. */
 #include "meta/security/seal_row.h"
 
 #include "base/assert.h"
@@ -31,15 +32,23 @@ void seal_row_wrap(struct env *env, const struct seal_key *key, struct meta_row 
     struct seal_row_scratch *scratch)
 {
     struct writer out = writer_make(scratch->bytes, sizeof(scratch->bytes));
-    uint8_t purpose[PURPOSE_BYTES];
+    uint8_t purpose[PURPOSE_BYTES], bytes[NAME_BYTES_MAX];
+    struct writer plain = writer_make(bytes, sizeof(bytes));
 
     if (!meta_row_has_secrets(row))
         return;
-    seal_wrap(env, key, purpose_of(row, purpose),
-        row->table == META_TABLE_USER
-            ? row->user.secret_key
-            : bytes_make(row->instance.receipt_keys, sizeof(row->instance.receipt_keys)),
-        &out);
+    if (row->table == META_TABLE_USER)
+        writer_bytes(&plain, row->user.secret_key);
+    else
+        writer_copy(&plain, row->instance.receipt_keys, sizeof(row->instance.receipt_keys));
+    if (row->table == META_TABLE_USER && row->user.old_secret_key.size_bytes > 0 &&
+        seal_row_has_space(&row->user)) {
+        writer_u8(&plain, 0);
+        writer_bytes(&plain, row->user.old_secret_key);
+    }
+    ASSERT(!plain.failed);
+    seal_wrap(env, key, purpose_of(row, purpose), writer_slice(&plain), &out);
+    explicit_bzero(bytes, sizeof(bytes));
     ASSERT(!out.failed);
     meta_row_set_sealed(row, writer_slice(&out));
 }
@@ -59,6 +68,15 @@ static MUST_USE enum status undo_move(
     user->sealed = writer_slice(&out);
     user->instance.value = origin;
     return STATUS_OK;
+}
+
+static void split_secrets(struct bytes plain, struct meta_user *user)
+{
+    size_t size_bytes = strnlen((const char *)plain.base, plain.size_bytes);
+
+    user->secret_key = bytes_make(plain.base, size_bytes);
+    if (size_bytes < plain.size_bytes && user->old_until_ms != 0)
+        user->old_secret_key = bytes_after(plain, size_bytes + 1);
 }
 
 enum status seal_row_unwrap(
@@ -84,7 +102,7 @@ enum status seal_row_unwrap(
         return STATUS_CORRUPT;
     meta_row_hide_secrets(row);
     if (row->table == META_TABLE_USER)
-        row->user.secret_key = writer_slice(&out);
+        split_secrets(writer_slice(&out), &row->user);
     else
         memcpy(row->instance.receipt_keys, out.base, out.used_bytes);
     return STATUS_OK;

@@ -11,6 +11,12 @@ struct seal_row_scratch {
     uint8_t bytes[META_SEALED_BYTES_MAX];
 };
 
+/* Returns true if both secrets of the user fit into its sealed bytes. */
+static inline bool seal_row_has_space(const struct meta_user *user)
+{
+    return user->secret_key.size_bytes + 1 + user->old_secret_key.size_bytes <= NAME_BYTES_MAX;
+}
+
 /* A row without open secrets stays as it is. */
 void seal_row_wrap(struct env *env, const struct seal_key *key, struct meta_row *row,
     struct seal_row_scratch *scratch);

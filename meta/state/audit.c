@@ -2,6 +2,7 @@
 #include "meta/state/audit.h"
 
 #include "base/text.h"
+#include "net/proto/api_key.h"
 #include "net/proto/enrol.h"
 
 /* *out is all zero if there is no such row. */
@@ -104,6 +105,18 @@ static MUST_USE enum status name_operator(
     return record->subject.base == NULL ? STATUS_NO_MEMORY : STATUS_OK;
 }
 
+static void name_api_key(const struct meta_command *command, struct events_record *record)
+{
+    struct reader in = { command->payload };
+    struct api_key key = { .name = command->payload };
+
+    if (command->type == META_API_KEY_CREATE && api_key_decode(&in, &key) != STATUS_OK)
+        return;
+    record->subject = api_key_is_name(key.name) ? key.name : BYTES_NONE;
+    record->from = key.role;
+    record->to = key.expires_ms;
+}
+
 struct bytes audit_user(const struct meta_command *command)
 {
     if (command->actor.size_bytes > 0)
@@ -139,6 +152,8 @@ enum status audit_describe(struct store *store, struct arena *arena,
         return name_token(arena, command, out);
     if (command->type == META_OPERATOR_REVOKE)
         return name_operator(arena, command, out);
+    if (command->type == META_API_KEY_CREATE || command->type == META_API_KEY_REVOKE)
+        name_api_key(command, out);
     if (shown.table == (enum meta_table)0)
         return command->shard.value == 0 ? STATUS_OK
                                          : name_shard(store, arena, command->shard, out);

@@ -68,6 +68,11 @@ static enum status check_caller(const struct tls_peer *peer, const struct rule *
         *why = "the certificate's role may not run this command";
         return STATUS_DENIED;
     }
+    if (meta_actor_is_tenant(command->actor) &&
+        (command->type == META_INSTANCE_CREATE || command->type == META_INSTANCE_DELETE)) {
+        *why = "a tenant may not create or delete an instance";
+        return STATUS_DENIED;
+    }
     if ((rule->traits & OF_OWNER) != 0 && !command_speaks_for(peer, command->owner.node)) {
         *why = "the certificate does not belong to the owner";
         return STATUS_DENIED;

@@ -367,3 +367,12 @@ enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struc
         TRY(remember(fsm, out->payload));
     return STATUS_OK;
 }
+
+enum status fsm_try(struct fsm *fsm, struct bytes entry, struct fsm_answer *out)
+{
+    struct store *store = fsm->call.store;
+    uint64_t index = store_applied_index(store);
+
+    TRY(store_trial_begin(store));
+    return store_trial_end(store, fsm_apply(fsm, index + 1, entry, out));
+}

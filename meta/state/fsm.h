@@ -28,3 +28,5 @@ void fsm_plant(struct fsm *fsm, const char *bug); /* base/bug.h */
  * this program does not know (VERSION) or damaged (CORRUPT): nothing more may be applied. */
 MUST_USE enum status fsm_apply(
     struct fsm *fsm, uint64_t index, struct bytes entry, struct fsm_answer *out);
+/* Outside a transaction. Gives the answer that the entry would get now, and changes nothing. */
+MUST_USE enum status fsm_try(struct fsm *fsm, struct bytes entry, struct fsm_answer *out);

@@ -3,6 +3,7 @@
  * compute node's view may be stale. The compute node checks the access rules, and fsm_tenant.h
  * the changes that need more. The classic protocol has no caps and no renewal, so those stay. */
 #include "meta/state/fsm_call.h"
+#include "net/proto/access_rule.h"
 #include "net/proto/group_defaults.h"
 
 /* Reads the user that the command names. Refuses unless it is enabled and of the row's instance. */
@@ -33,7 +34,8 @@ static MUST_USE enum status check_user(struct fsm_call *call, enum meta_table ta
     struct meta_row user = { .table = META_TABLE_USER };
 
     TRY(find_user(call, table, &user));
-    if (!user.user.is_admin && !user.user.is_restricted)
+    if (user.user.role != ACCESS_ROLE_NONE ? user.user.role != ACCESS_ROLE_OWNER
+                                           : !user.user.is_admin && !user.user.is_restricted)
         return fsm_call_refuse(
             call, STATUS_UNAUTHENTICATED, "user %.*s is no admin", FSM_NAME(user.user.access_key));
     return STATUS_OK;

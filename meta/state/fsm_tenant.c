@@ -35,7 +35,7 @@ static bool may_delete(const struct meta_user *user, struct bytes topic)
         .actions = ACCESS_DELETE, .resource = ACCESS_TOPIC, .name = topic
     };
     struct bytes rest = user->rules;
-    bool is_allowed = false;
+    bool is_allowed = user->role == ACCESS_ROLE_OWNER;
 
     for (struct access_rule rule; access_rule_next(&rest, &rule);) {
         if (!rule.is_deny)
@@ -65,6 +65,8 @@ static MUST_USE enum status check(
     if (needs == 0)
         return STATUS_OK;
     if (needs == ACCESS_TENANT_NEEDS_DELETE) {
+        if (store_format(store) >= FORMAT_ROLES && meta_actor_is_person(command->actor))
+            return STATUS_OK;
         enum status status =
             store_find(store, arena, META_TABLE_USER, 0, audit_user(command), &user);
 

@@ -88,9 +88,20 @@ enum status fsm_user_rotate(struct fsm_call *call)
     TRY(fsm_user_find(call, &row));
     if (fsm_user_is_too_short(&call->command->row.user))
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
+    const struct meta_user *asked = &call->command->row.user;
+    uint64_t keep_ms = call->format >= FORMAT_ROLES ? call->command->position : 0;
+    if (keep_ms > META_OLD_SECRET_MS_MAX)
+        return fsm_call_refuse(call, STATUS_INVALID, "an old secret is kept for at most 90 days");
+    if (keep_ms != 0 && !BUG(call, rotation_keeps_stale_secret) &&
+        (asked->id.value != row.user.id.value || asked->rotated_ms != row.user.rotated_ms))
+        return fsm_call_refuse(
+            call, STATUS_CONFLICT, "somebody else has changed the user's secret in the meantime");
     TRY(fsm_user_mirror_note_change(call, &row.user));
-    row.user.secret_key = call->command->row.user.secret_key;
-    row.user.sealed = call->command->row.user.sealed;
+    row.user.secret_key = asked->secret_key;
+    row.user.old_secret_key = asked->old_secret_key;
+    row.user.sealed = asked->sealed;
+    row.user.old_until_ms = keep_ms == 0 ? 0 : call->command->time_ms + keep_ms;
+    row.user.old_used_ms = 0;
     if (call->format >= FORMAT_MIRROR) /* it differs after each rotation, whatever the clock says */
         row.user.rotated_ms = u64_max(call->command->time_ms, row.user.rotated_ms + 1);
     return put_with_secret(call, &row);
@@ -98,16 +109,49 @@ enum status fsm_user_rotate(struct fsm_call *call)
 
 enum status fsm_user_update(struct fsm_call *call)
 {
+    uint64_t changes = call->format >= FORMAT_ROLES ? call->command->position : 0;
     struct meta_row row;
 
     TRY(fsm_user_find(call, &row));
-    if (row.user.is_admin == call->command->row.user.is_admin) {
+    const struct meta_user before = row.user;
+    if (changes == 0)
+        row.user.is_admin = call->command->row.user.is_admin;
+    if ((changes & META_USER_SETS_ROLE) != 0)
+        row.user.role = call->command->row.user.role;
+    /* A time in the past ends it on every node, whatever that node's clock says. */
+    if ((changes & META_USER_DROPS_OLD) != 0)
+        row.user.old_until_ms = u64_min(row.user.old_until_ms, row.user.rotated_ms);
+    if (row.user.is_admin == before.is_admin && row.user.role == before.role &&
+        row.user.old_until_ms == before.old_until_ms) {
         meta_row_hide_secrets(&row);
         return fsm_call_unchanged(call, &row);
     }
-    TRY(fsm_user_mirror_note_change(call, &row.user));
-    row.user.is_admin = call->command->row.user.is_admin;
+    TRY(fsm_user_mirror_note_change(call, &before));
     return fsm_call_put(call, &row);
+}
+
+/* A note that predates the last rotation is about another secret. */
+enum status fsm_old_secret_note(struct fsm_call *call)
+{
+    struct reader in = { call->command->payload };
+    uint64_t id, used_ms;
+    struct meta_row row;
+
+    call->is_read = true;
+    while (reader_u64_le(&in, &id) == STATUS_OK && reader_u64_le(&in, &used_ms) == STATUS_OK) {
+        enum status status = store_get(call->store, call->arena, META_TABLE_USER, id, 0, &row);
+
+        if (status == STATUS_NOT_FOUND)
+            continue;
+        TRY(status);
+        used_ms = u64_min(used_ms, call->command->time_ms);
+        if (row.user.old_until_ms == 0 || used_ms < row.user.rotated_ms ||
+            used_ms <= row.user.old_used_ms)
+            continue;
+        row.user.old_used_ms = used_ms;
+        TRY(store_put(call->store, &row));
+    }
+    return STATUS_OK;
 }
 
 enum status fsm_user_delete(struct fsm_call *call)

@@ -175,6 +175,7 @@ static MUST_USE enum status replace(
     row->user.id = before->id;
     if (!has_secret) {
         row->user.secret_key = before->secret_key;
+        row->user.old_secret_key = before->old_secret_key;
         row->user.sealed = before->sealed;
         row->user.created_ms = before->created_ms;
         row->user.rotated_ms = before->rotated_ms;

@@ -15,7 +15,8 @@
 #define ADMIN_PRIORITIES              "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA"
 #define ADMIN_CONNECTION_SECONDS      10
 #define ADMIN_CONNECTION_MEMORY_BYTES 16384
-#define ADMIN_IN_VAIN_MAX             8 /* in a row */
+#define ADMIN_SECURE_MEMORY_BYTES     65536 /* a proxy's cookies, and a token with many groups */
+#define ADMIN_IN_VAIN_MAX             8     /* in a row */
 #define ADMIN_PAUSE_MS                100
 
 static void admin_step(struct http_admin *admin);
@@ -121,13 +122,14 @@ static enum status admin_start(struct http_admin *admin, const union admin_addre
     if (admin->is_secure)
         flags |= MHD_USE_TLS;
     errno = 0;
-    admin->daemon = MHD_start_daemon(flags, options->address.port, NULL, NULL,
-        http_admin_page_on_request, admin, MHD_OPTION_SOCK_ADDR, &address->any,
-        MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)ADMIN_CONNECTION_SECONDS,
-        MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)ADMIN_CONNECTION_MEMORY_BYTES,
-        MHD_OPTION_NOTIFY_COMPLETED, http_admin_page_on_completed, admin,
-        MHD_OPTION_URI_LOG_CALLBACK, http_admin_page_on_begun, admin, MHD_OPTION_ARRAY,
-        admin->is_secure ? of_secure : of_clear, MHD_OPTION_END);
+    admin->daemon =
+        MHD_start_daemon(flags, options->address.port, NULL, NULL, http_admin_page_on_request,
+            admin, MHD_OPTION_SOCK_ADDR, &address->any, MHD_OPTION_CONNECTION_TIMEOUT,
+            (unsigned)ADMIN_CONNECTION_SECONDS, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+            (size_t)(admin->is_secure ? ADMIN_SECURE_MEMORY_BYTES : ADMIN_CONNECTION_MEMORY_BYTES),
+            MHD_OPTION_NOTIFY_COMPLETED, http_admin_page_on_completed, admin,
+            MHD_OPTION_URI_LOG_CALLBACK, http_admin_page_on_begun, admin, MHD_OPTION_ARRAY,
+            admin->is_secure ? of_secure : of_clear, MHD_OPTION_END);
     if (admin->daemon != NULL)
         return STATUS_OK;
     switch (errno) {

@@ -24,6 +24,7 @@ struct http_admin_request {
     char peer[ENV_HOST_BYTES_MAX];
     bool is_secure;
     bool is_forwarded; /* it has a header that proxies add */
+    bool is_repeated;  /* by http_admin_repeat() */
     /* The handler's, if it answers later: the port closes, and the request is gone after this. */
     void (*on_cancel)(struct http_admin_request *request);
     void *context;
@@ -54,4 +55,6 @@ void http_admin_arguments(
 /* `headers`: names and values in turn, then NULL. All is copied; the request is gone after it. */
 void http_admin_answer(struct http_admin_request *request, unsigned code, const char *type,
     struct bytes body, const char *const *headers);
+/* Passes a request that waits to on_request once more, in a later turn. */
+void http_admin_repeat(struct http_admin_request *request);
 void http_admin_close(struct http_admin *admin); /* at once */

@@ -200,6 +200,7 @@ static void page_ask(struct admin_page *page, const char *method, const char *pa
     struct http_admin_request *request = &page->request;
     struct http_admin *admin = page->admin;
     char *user = NULL, *password = NULL;
+    bool is_repeated = request->is_repeated;
 
     if (admin->is_secure)
         user = MHD_basic_auth_get_username_password(page->connection, &password);
@@ -214,7 +215,8 @@ static void page_ask(struct admin_page *page, const char *method, const char *pa
         .user = user,
         .password = password,
         .bearer = admin->is_secure ? page_bearer(page) : NULL,
-        .is_secure = admin->is_secure };
+        .is_secure = admin->is_secure,
+        .is_repeated = is_repeated };
     for (size_t i = 0; i < ARRAY_COUNT(of_proxies); i++)
         request->is_forwarded |= page_header(page, of_proxies[i]) != NULL;
     page_peer(page);
@@ -347,6 +349,16 @@ void http_admin_answer(struct http_admin_request *request, unsigned code, const 
         return;
     http_admin_page_resume(page);
     http_admin_wake(admin);
+}
+
+void http_admin_repeat(struct http_admin_request *request)
+{
+    struct admin_page *page = CONTAINER_OF(request, struct admin_page, request);
+
+    ASSERT(page->is_waiting);
+    request->is_repeated = true;
+    http_admin_page_resume(page);
+    http_admin_wake(page->admin);
 }
 
 enum MHD_Result http_admin_page_on_request(void *context, struct MHD_Connection *connection,

@@ -1,6 +1,6 @@
 # The vocabulary that peers share: what is on the wire and on disk at once.
 tide_library(tide_proto SOURCES block.c block_payload.c storage.c member.c meta.c meta_row.c record.c record_message.c
-        ask.c group.c loss.c
+        api_key.c ask.c group.c loss.c
         bill.c bucket.c capacity.c catalog.c ceiling.c copies.c delay_levels.c disk.c enrol.c events.c fields.c operator_message.c operators.c own_users.c point.c pool.c probe.c quota.c shard_report.c space.c voters.c
         access_*.c filter*.c growth.c layout.c lite.c mirror_state.c networks.c
         topic_clients.c topic_rates.c transaction.c upload.c witness.c

@@ -100,10 +100,10 @@ enum status access_actions_parse(const char *text, unsigned *out)
     for (bool has_more = true; has_more;) {
         size_t size_bytes = strcspn(text, ",");
         struct bytes word = text_trim(bytes_make(text, size_bytes));
-        unsigned found = bytes_equal_text(word, "all") ? ACCESS_ALL : 0;
+        unsigned found = text_equal_any_case(word, "all") ? ACCESS_ALL : 0;
 
         for (unsigned i = 0; i < ARRAY_COUNT(action_names); i++) {
-            if (bytes_equal_text(word, action_names[i]))
+            if (text_equal_any_case(word, action_names[i]))
                 found = 1u << i;
         }
         if (found == 0)
@@ -128,6 +128,18 @@ void access_actions_format(unsigned actions, char out[ACCESS_ACTIONS_TEXT_BYTES]
 const char *access_resource_name(enum access_resource resource)
 {
     return resource == ACCESS_GROUP ? "group" : "topic";
+}
+
+const char *access_role_name(enum access_role role)
+{
+    return role == ACCESS_ROLE_OWNER ? "owner" : role == ACCESS_ROLE_VIEWER ? "viewer" : NULL;
+}
+
+enum access_role access_role_of(struct bytes name)
+{
+    return bytes_equal_text(name, "owner")    ? ACCESS_ROLE_OWNER
+           : bytes_equal_text(name, "viewer") ? ACCESS_ROLE_VIEWER
+                                              : ACCESS_ROLE_NONE;
 }
 
 /* Returns the size of "%RETRY%" or "%DLQ%" if the topic's name begins with it, or 0. */
@@ -303,8 +315,21 @@ bool access_policy_allows(const struct access_policy *policy, struct access_ques
         if (access_rule_matches(&rule, &question))
             *(rule.is_deny ? &denied : &allowed) |= rule.actions;
     }
+    if (policy->role != ACCESS_ROLE_NONE)
+        allowed = policy->role == ACCESS_ROLE_OWNER ? ACCESS_ALL : ACCESS_GET;
     /* The unreadable rest of a list might hold a deny rule. */
     return rest.size_bytes == 0 && (allowed & ~denied & question.actions) != 0;
+}
+
+bool access_policy_sees_all(const struct access_policy *policy)
+{
+    struct bytes rest = policy->rules;
+
+    for (struct access_rule rule; access_rule_next(&rest, &rule);) {
+        if (rule.is_deny)
+            return false;
+    }
+    return rest.size_bytes == 0 && (policy->role != ACCESS_ROLE_NONE || !policy->is_restricted);
 }
 
 /* Finds the rule that explains a refusal: a deny rule, or else an allow rule for other sources. */
@@ -365,11 +390,13 @@ void access_policy_explain(const struct access_policy *policy, struct access_que
             " because of a deny rule; to remove it: tidectl acl revoke %s --%s '%.*s' --deny%s%s%s",
             user, resource, (int)cause.pattern.size_bytes, (const char *)cause.pattern.base,
             denies_more ? " --actions " : "", denies_more ? action : "", flag);
-    else if (is_of_admins && !policy->is_restricted)
+    else if (policy->role == ACCESS_ROLE_VIEWER)
+        (void)text_format(text + used, text_bytes - used, "; a viewer may only look");
+    else if (!policy->is_restricted) /* A first allow rule would take the user's other rights. */
         (void)text_format(text + used, text_bytes - used,
-            "; only admin users may do this: tidectl user update %s --admin%s, or restrict the "
-            "user to rules: tidectl acl grant %s --%s '%s' --actions %s%s",
-            user, flag, user, resource, name, action, flag);
+            is_of_admins ? "; only admin users may do this: tidectl user update %s --admin%s"
+                         : "; only owners may do this: tidectl user update %s --role owner%s",
+            user, flag);
     else
         (void)text_format(text + used, text_bytes - used,
             "; to give it%s: tidectl acl grant %s --%s '%s' --actions %s%s",

@@ -3,7 +3,8 @@
  *
  * A user without an allow rule has `pub`, `sub` and `get` on everything in its instance, and an
  * admin user also has `create` and `update`. The first allow rule makes the user restricted: from
- * then on, only rules give rights. A deny rule always wins.
+ * then on, only rules give rights. A role replaces all that: an owner has every action, and a
+ * viewer only `get`. A deny rule always wins.
  *
  * A user's row has a list of networks and a list of rules:
  *
@@ -29,6 +30,9 @@ enum access_action {
 #define ACCESS_USE ((unsigned)(ACCESS_PUB | ACCESS_SUB | ACCESS_GET))
 
 enum access_resource { ACCESS_TOPIC, ACCESS_GROUP };
+
+/* A user's role in its instance. The numbers are stored. */
+enum access_role { ACCESS_ROLE_NONE, ACCESS_ROLE_VIEWER, ACCESS_ROLE_OWNER };
 
 /* What the command USER_ACCESS does. The numbers are stored. */
 enum access_change {
@@ -68,7 +72,12 @@ struct access_rule {
 struct access_policy {
     struct bytes rules;
     bool is_restricted, is_admin;
+    uint8_t role; /* enum access_role */
 };
+
+/* The policy of a struct meta_user, or of a struct with the same members. */
+#define ACCESS_POLICY_OF(user)                                                                     \
+    ((struct access_policy){ (user)->rules, (user)->is_restricted, (user)->is_admin, (user)->role })
 
 struct access_question {
     unsigned actions; /* any one of them suffices */
@@ -97,6 +106,8 @@ void access_networks_format(struct bytes networks, char out[ACCESS_NETWORKS_TEXT
 MUST_USE enum status access_actions_parse(const char *text, unsigned *out);
 void access_actions_format(unsigned actions, char out[ACCESS_ACTIONS_TEXT_BYTES]);
 const char *access_resource_name(enum access_resource resource);
+const char *access_role_name(enum access_role role); /* NULL for NONE */
+enum access_role access_role_of(struct bytes name);  /* NONE for any other text */
 /* Returns NULL if the pattern is valid, or a sentence that says why it is not. */
 const char *access_pattern_fault(enum access_resource resource, struct bytes pattern);
 /* Returns the size. Precondition: the pattern and the networks are within their limits. */
@@ -119,6 +130,8 @@ void access_question_resolve(struct access_question *question);
  * Precondition: the question is resolved. */
 bool access_rule_matches(const struct access_rule *rule, const struct access_question *question);
 bool access_policy_allows(const struct access_policy *policy, struct access_question question);
+/* Returns true if no rule hides anything of the instance from the user. */
+bool access_policy_sees_all(const struct access_policy *policy);
 /* Says which right is missing, and which command gives it. Precondition: the policy refuses. */
 void access_policy_explain(const struct access_policy *policy, struct access_question question,
     const char *user, const char *instance, char *text, size_t text_bytes);

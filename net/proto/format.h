@@ -26,13 +26,14 @@
 #define FORMAT_CUSTODY     22u /* shards try suspect messages alone, and the bucket has points */
 #define FORMAT_TENANTS     23u /* caps have an owner, and nodes report what they refuse */
 #define FORMAT_DICTIONARY  24u /* small blocks are compressed with a dictionary */
+#define FORMAT_ROLES       25u /* roles, API keys, logouts, and two secrets for one user */
 /* To test upgrades there is a made-up next format, with a command, a field and a record of its own.
  * Builds with TIDE_NEXT_VERSION or with planted bugs have it. */
 #ifdef TIDE_NEXT_FORMAT
-#define FORMAT_LAST       25u
+#define FORMAT_LAST       26u
 #define FORMAT_IS_MADE_UP true
 #else
-#define FORMAT_LAST       24u
+#define FORMAT_LAST       25u
 #define FORMAT_IS_MADE_UP false
 #endif
 /* The last format that a node reads. With planted bugs any node may be one of the version before:

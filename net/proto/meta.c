@@ -102,6 +102,9 @@ uint32_t meta_command_format(const struct meta_command *command)
     if (command->type == META_INSTANCE_UPDATE &&
         (command->position & (META_SETS_ROUTE | META_SETS_SHARDS)) != 0)
         since = u32_max(since, FORMAT_GROWTH);
+    if ((command->type == META_USER_UPDATE || command->type == META_USER_ROTATE) &&
+        command->position != 0)
+        since = u32_max(since, FORMAT_ROLES);
     if (command->type == META_CLUSTER_FINALIZE && command->row.table == META_TABLE_CLUSTER)
         since = u32_max(since, command->row.cluster.format);
     return command->row.table == (enum meta_table)0

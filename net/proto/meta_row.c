@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/proto/access_rule.h"
 #include "net/proto/bucket.h"
 
 enum field_kind {
@@ -271,6 +272,10 @@ static const struct field user_fields[] = {
     { "restricted", FIELD_BOOL, AT(user.is_restricted), 0, 14 },
     { "rotated_ms", FIELD_U64, AT(user.rotated_ms), 0, 15 },
     { "mirror_source", FIELD_U64, AT(user.mirror_source), 0, 15 },
+    { "role", FIELD_U8, AT(user.role), ACCESS_ROLE_OWNER, 25 },
+    { "old_secret_key", FIELD_SECRET_TEXT, AT(user.old_secret_key), 0, 25 },
+    { "old_until_ms", FIELD_U64, AT(user.old_until_ms), 0, 25 },
+    { "old_used_ms", FIELD_U64, AT(user.old_used_ms), 0, 25 },
 };
 
 static const struct {
@@ -457,7 +462,7 @@ struct instance_id meta_row_instance(const struct meta_row *row)
 void meta_row_set_sealed(struct meta_row *row, struct bytes sealed)
 {
     if (row->table == META_TABLE_USER) {
-        row->user.secret_key = BYTES_NONE;
+        row->user.secret_key = row->user.old_secret_key = BYTES_NONE;
         row->user.sealed = sealed;
     }
     if (row->table == META_TABLE_INSTANCE) {

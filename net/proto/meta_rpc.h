@@ -33,6 +33,8 @@ enum meta_method {
     META_ADOPT = 0x0124,   /* an operator hands over the CA's key. Leader only */
     META_SEAL_KEY = 0x0128,  /* from voter to voter, see meta/security/seal_keeper.h */
     META_OPERATORS = 0x0129, /* all of them, see operators.h. Leader only */
+    META_API_KEYS = 0x012a,  /* all of them, see api_key.h. Leader only */
+    META_TRY = 0x012b,       /* as META_COMMAND, but nothing is stored, and no row is answered */
     META_COPIES = 0x0138,    /* how the segments' copies stand, see copies.h. Leader only */
 };
 
@@ -465,7 +467,20 @@ struct meta_user {
     bool is_restricted;     /* it may do only what its rules allow */
     uint64_t rotated_ms;    /* when it got its secret; 0: at its creation, or before format 15 */
     uint64_t mirror_source; /* a hash of the source that it was copied from; 0: it was made here */
+    uint8_t role;           /* enum access_role */
+    /* The secret from before the last rotation is accepted until that cluster time; 0: it is not.
+     * It is sealed together with secret_key, and goes where that goes. */
+    struct bytes old_secret_key;
+    uint64_t old_until_ms;
+    uint64_t old_used_ms; /* when a node last accepted it; 0: never */
 };
+
+/* In `position` of USER_UPDATE. With any of them, the command leaves is_admin as it is. */
+#define META_USER_SETS_ROLE 1u
+#define META_USER_DROPS_OLD 2u
+
+#define META_OLD_SECRET_MS_MAX  (UINT64_C(90) * 86400000u)
+#define META_OLD_SECRET_NOTE_MS 10000u /* old_used_ms is written once in so long */
 
 struct meta_row {
     enum meta_table table;
@@ -489,7 +504,7 @@ MUST_USE enum status meta_row_decode(struct reader *in, struct meta_row *out);
 uint32_t meta_row_format(const struct meta_row *row);
 /* Takes out what a format does not have yet. */
 void meta_row_limit(struct meta_row *row, uint32_t format);
-#define META_ROW_BYTES_MAX     5632 /* a user's is the longest */
+#define META_ROW_BYTES_MAX     5888 /* a user's is the longest */
 #define META_SEALED_BYTES_MAX  320
 #define META_REVOKED_BYTES_MAX 1280
 /* Empties secret_key and receipt_keys, open or sealed: what only compute nodes may see. */
@@ -550,6 +565,19 @@ struct meta_command {
 static inline bool meta_actor_is_tenant(struct bytes actor)
 {
     return actor.size_bytes > 0 && actor.base[0] != '@';
+}
+
+/* A person of single sign-on has no row. The names of those with a role in the cluster have an @
+ * before this prefix. */
+#define META_ACTOR_PERSON "sso:"
+
+/* Returns true for a person who owns the instance. No access key has a colon. */
+static inline bool meta_actor_is_person(struct bytes actor)
+{
+    const size_t size_bytes = sizeof(META_ACTOR_PERSON) - 1;
+
+    return actor.size_bytes > size_bytes &&
+           bytes_equal_text(bytes_make(actor.base, size_bytes), META_ACTOR_PERSON);
 }
 
 void meta_command_encode(struct writer *out, const struct meta_command *command);

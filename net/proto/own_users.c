@@ -14,7 +14,7 @@ struct own_users_version own_users_version_of(const struct meta_user *user)
 {
     const uint64_t secret[] = { user->created_ms, user->rotated_ms };
     const uint64_t rights[] = { checksum_xxh3(user->networks), checksum_xxh3(user->rules),
-        user->enabled, user->is_admin, user->is_restricted };
+        user->enabled, user->is_admin + 2u * user->role, user->is_restricted };
 
     return (struct own_users_version){
         .secret = (uint32_t)checksum_xxh3(bytes_make(secret, sizeof(secret))) | 1,

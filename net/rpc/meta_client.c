@@ -313,6 +313,7 @@ static enum status answer_decode(struct meta_client_call *call, struct bytes pay
 
     switch (call->method) {
     case META_COMMAND:
+    case META_TRY:
         return meta_answer_decode(payload, &call->answer);
     case META_RENEW:
         return meta_renew_result_decode(&in, &call->renew_result); /* may have grown at its end */
@@ -494,7 +495,7 @@ static void attempt_begin(struct meta_client_call *call)
     uint64_t now_ns = env_now_ns(meta->env);
 
     /* Other methods have no payload, or one that the caller has encoded. */
-    if (call->method == META_COMMAND)
+    if (call->method == META_COMMAND || call->method == META_TRY)
         meta_command_encode(&out, &call->command);
     else if (call->method == META_RENEW)
         renew_encode(call, &out);

@@ -85,6 +85,23 @@ void admin_args_init(
     table_add(args, shared);
 }
 
+/* Returns the choice that `text` means, as "FIFO" or "READ_WRITE" do, or else `text`. */
+static const char *choice_of(const struct admin_flag *flag, const char *text, char *memory)
+{
+    if (flag->choices == NULL || !text_copy(memory, ADMIN_CHOICE_BYTES, bytes_from_text(text)))
+        return text;
+    for (char *at = memory; (at = strchr(at, '_')) != NULL;)
+        *at = '-';
+    for (const char *at = flag->choices; *at != 0; at += *at == '|') {
+        struct bytes choice = bytes_make(at, strcspn(at, "|"));
+
+        at += choice.size_bytes;
+        if (!bytes_equal_text(choice, text) && text_equal_any_case(choice, memory))
+            return text_copy(memory, ADMIN_CHOICE_BYTES, choice) ? memory : text;
+    }
+    return text;
+}
+
 enum status admin_args_set_at(
     struct admin_args *args, unsigned index, const char *text, char *error)
 {
@@ -126,6 +143,8 @@ enum status admin_args_set_at(
         (void)text_format(error, ADMIN_ARGS_ERROR_BYTES, "--%s must be true or false", flag->name);
         return STATUS_INVALID;
     case ADMIN_FLAG_TEXT:
+        text = choice_of(flag, text, value->choice);
+        break;
     case ADMIN_FLAG_END:
         break;
     }

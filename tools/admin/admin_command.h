@@ -19,6 +19,7 @@
 #define ADMIN_REPEAT_MAX         64
 #define ADMIN_ARGS_ERROR_BYTES   512
 #define ADMIN_COMMAND_NAME_BYTES 64
+#define ADMIN_CHOICE_BYTES       24
 
 struct admin_kind;
 
@@ -38,6 +39,7 @@ struct admin_flag {
     const char *value; /* how help calls the value: "N" */
     const char *help;
     const char *choices; /* the values that completion offers: "read|write"; may be NULL */
+    bool has_others;     /* `choices` are only some of the valid values */
     char letter;         /* 0: none */
     /* The HTTP API has it as a parameter. Never set this on a flag that names a file or a
      * cluster. */
@@ -56,7 +58,8 @@ struct admin_flag {
 
 struct admin_flag_value {
     bool is_set;
-    const char *text; /* borrowed */
+    const char *text;                /* borrowed */
+    char choice[ADMIN_CHOICE_BYTES]; /* `text` points here if a choice was spelt in another way */
     uint64_t number;
     const char *list[ADMIN_REPEAT_MAX];
     unsigned list_count;
@@ -68,6 +71,7 @@ struct admin_args {
     struct admin_flag_value values[ADMIN_FLAGS_MAX];
     const char *words[ADMIN_WORDS_MAX]; /* borrowed; NULL after the last */
     unsigned word_count;
+    const char *secret; /* borrowed; a user's secret key, which no command line may carry */
 };
 
 struct admin_command {

@@ -142,12 +142,12 @@ int admin_kind_change(struct admin_meta *meta, const struct admin_kind *kind,
     char what[NAME_BYTES_MAX + 16];
 
     (void)text_format(what, sizeof(what), "%s %s", kind->name, name);
-    if (admin->is_dry_run)
-        return admin_kind_dry_run(what, done, out);
     command->row.table = kind->table;
-    admin_meta_command(meta, command, admin_deadline_ns(admin), &answer);
+    admin_meta_change(meta, command, admin_deadline_ns(admin), &answer);
     drop_creation_advice(command, &answer);
     ADMIN_TRY(admin_meta_report(meta->admin, answer.status, what, answer.text));
+    if (admin->is_dry_run)
+        return admin_kind_dry_run(what, answer.text[0] != 0 ? answer.text : done, out);
     if (answer.row.table == kind->table)
         command->row = answer.row;
     *out = answer.row.table != 0 ? kind->json(&meta->view, &answer.row) : json_make_object();

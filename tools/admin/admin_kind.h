@@ -39,7 +39,7 @@ const struct meta_row **admin_kind_sorted(
 int admin_kind_list(struct admin *admin, const struct admin_args *args, struct json_value **out);
 /* Sends a command about the row called `name`. The result is the answer's row, with `done`
  * ("created") or the service's own word as its "outcome". That row then replaces command->row. A
- * dry run sends nothing. */
+ * dry run fails as the command would, and changes nothing. */
 int admin_kind_change(struct admin_meta *meta, const struct admin_kind *kind,
     struct meta_command *command, const char *name, const char *done, struct json_value **out);
 /* Makes the result of a dry run, in which `what` ("topic orders") would be `done`. Returns

@@ -148,7 +148,7 @@ static void on_done(struct meta_client_call *call)
     struct waiting *waiting = (struct waiting *)call->context;
 
     waiting->out->status = call->status;
-    if (call->method == META_COMMAND || call->status != STATUS_OK)
+    if (call->method == META_COMMAND || call->method == META_TRY || call->status != STATUS_OK)
         answer_keep(waiting->meta, &call->answer, waiting->out);
     else if (call->method == META_STATUS)
         waiting->out->meta = call->status_result;
@@ -180,11 +180,11 @@ static void call_run(struct admin_meta *meta, struct meta_client *client,
             out->text, sizeof(out->text), bytes_from_text(tls_context_refusal(meta->tls)));
 }
 
-void admin_meta_command(struct admin_meta *meta, const struct meta_command *command,
-    uint64_t deadline_ns, struct admin_answer *out)
+static void command_call(struct admin_meta *meta, uint16_t method,
+    const struct meta_command *command, uint64_t deadline_ns, struct admin_answer *out)
 {
     struct meta_client_call call = {
-        .method = META_COMMAND, .command = *command, .deadline_ns = deadline_ns
+        .method = method, .command = *command, .deadline_ns = deadline_ns
     };
 
     if (meta->admin->actor != NULL)
@@ -192,12 +192,36 @@ void admin_meta_command(struct admin_meta *meta, const struct meta_command *comm
     call_run(meta, meta->client, call, out);
 }
 
+void admin_meta_command(struct admin_meta *meta, const struct meta_command *command,
+    uint64_t deadline_ns, struct admin_answer *out)
+{
+    command_call(meta, META_COMMAND, command, deadline_ns, out);
+}
+
+void admin_meta_change(struct admin_meta *meta, const struct meta_command *command,
+    uint64_t deadline_ns, struct admin_answer *out)
+{
+    command_call(
+        meta, meta->admin->is_dry_run ? META_TRY : META_COMMAND, command, deadline_ns, out);
+    if (!meta->admin->is_dry_run)
+        return;
+    if (status_class(out->status) == STATUS_CLASS_UNCERTAIN) /* A trial has no effect. */
+        out->status = STATUS_UNAVAILABLE;
+    if (out->status != STATUS_UNSUPPORTED)
+        return;
+    if (!meta->is_untried)
+        admin_note(meta->admin, "note: the metadata leader runs an earlier version, so this dry "
+                                "run cannot predict every refusal");
+    meta->is_untried = true;
+    *out = (struct admin_answer){ .status = STATUS_OK };
+}
+
 int admin_meta_submit(struct admin_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, const char *what)
 {
     struct admin_answer answer;
 
-    admin_meta_command(meta, command, deadline_ns, &answer);
+    admin_meta_change(meta, command, deadline_ns, &answer);
     return admin_meta_report(meta->admin, answer.status, what, answer.text);
 }
 

@@ -35,7 +35,7 @@ struct admin_meta {
     struct meta_client_watch_handlers handlers;
     bool (*admits)(const struct meta_row *row, const void *context); /* of admin_meta_narrow() */
     const void *admits_context;
-    bool is_watching, is_waiting;
+    bool is_watching, is_waiting, is_untried;
     enum status view_status;
     uint64_t barrier; /* the view is to be at least this new */
     struct admin_peer peers[ADMIN_META_PEERS_MAX];
@@ -60,7 +60,10 @@ void admin_meta_refresh(struct admin_meta *meta);
 /* Asks until `deadline_ns`. */
 void admin_meta_command(struct admin_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, struct admin_answer *out);
-/* The same where only the outcome counts. It fails as admin_meta_report() does. */
+/* The same, except in a dry run: then the leader only tries the command, and answers no row. */
+void admin_meta_change(struct admin_meta *meta, const struct meta_command *command,
+    uint64_t deadline_ns, struct admin_answer *out);
+/* Calls admin_meta_change() where only the outcome counts. It fails as admin_meta_report() does. */
 int admin_meta_submit(struct admin_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, const char *what);
 /* META_STATUS of one node at "host:port". */

@@ -41,7 +41,7 @@ int admin_token_create(struct admin_meta *meta, struct enrol_ticket *wish, struc
 
     if (code == ADMIN_DONE) /* for the cluster's clock: ours may be wrong */
         code = admin_token_list(meta, &wish->created_ms, &tickets);
-    if (code != ADMIN_DONE || meta->admin->is_dry_run)
+    if (code != ADMIN_DONE)
         return code;
     out->role = wish->role;
     tls_digest(bytes_make(out->secret, sizeof(out->secret)), wish->hash);

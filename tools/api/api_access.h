@@ -13,6 +13,9 @@
 
 /* Finds the caller and the instance, checks the route's right, and narrows the view. */
 int api_access_check(struct api_call *call);
+/* Returns true if the route is open to owners, but the parameter only to administrators. */
+bool api_access_is_administrators(
+    const struct api_route *route, const struct api_parameter *parameter);
 /* Returns true if the caller has one of the actions. `name` may be NULL, or stand for a row that is
  * not in the view: only a caller who sees all has a right on those. */
 bool api_access_allows(

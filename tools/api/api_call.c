@@ -97,8 +97,9 @@ void api_call_input(
     *out = (struct api_input){ .command = command,
         .is_dry_run = api_request_is_true(request, "dryRun") };
     admin_args_init(&out->args, command->flags, NULL);
-    if (call->instance != NULL)
+    if (call->instance != NULL && admin_args_index(&out->args, "instance") < out->args.flag_count)
         api_call_set(out, "instance", call->instance);
+    out->args.secret = api_request_text(request, "secretKey", NULL);
     word_add(&out->args, call->route->word);
     word_add(&out->args, call->subject);
     api_route_parameters(call->route, &parameters);
@@ -146,6 +147,8 @@ static int outcome_take(struct api_call *call, int code)
  * change may depend on others, because access keys are unique in the whole cluster. */
 static struct meta_scope scope_of(const struct api_call *call)
 {
+    if (call->request.instance[0] != 0)
+        return (struct meta_scope){ META_SCOPE_INSTANCE, bytes_from_text(call->request.instance) };
     if (!call->caller.is_operator)
         return (struct meta_scope){ META_SCOPE_USER, bytes_from_text(call->request.user) };
     if (strcmp(call->route->method, "GET") == 0)

@@ -15,8 +15,11 @@ struct api_input {
 };
 
 struct api_caller {
-    bool is_operator;
-    bool sees_all; /* no access rule hides anything of the instance */
+    bool is_operator; /* it has a role in the cluster, and is no tenant */
+    bool is_administrator;
+    bool is_owner;  /* an administrator, or an owner that no rule limits */
+    bool is_viewer; /* of the cluster or of the instance */
+    bool sees_all;  /* no access rule hides anything of the instance */
     struct access_policy policy;
     struct access_source source;
 };

@@ -23,6 +23,7 @@ int api_mirror_status(struct api_call *call);
 
 /* api_settings.c */
 int api_settings_update(struct api_call *call);
+int api_settings_update_instance(struct api_call *call);
 
 /* api_users.c */
 int api_users_create(struct api_call *call);

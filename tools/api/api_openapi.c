@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "net/json.h"
 #include "net/proto/access_rule.h"
+#include "tools/admin/tenants/admin_user.h"
 #include "tools/api/api_handlers.h"
 
 #define LINE_BYTES 256
@@ -39,26 +40,75 @@ static struct json_value *reference(const char *name)
     return with_text("$ref", text);
 }
 
+#define DURATION_PATTERN "^([0-9]+(\\.[0-9]+)? ?(ms|s|m|h|d|w) ?)+$"
+#define SIZE_PATTERN     "^[0-9]+(\\.[0-9]+)? ?([KMGT]i?B?|B)?$"
+
+static void put_limits(
+    struct json_value *schema, const struct api_parameter *parameter, const struct admin_flag *flag)
+{
+    if ((parameter->traits & API_NUMBER) != 0)
+        json_put_u64(schema, "minimum", flag != NULL && flag->is_positive);
+    if ((parameter->traits & API_WORD) != 0 || strcmp(parameter->name, "secretKey") == 0) {
+        json_put_u64(schema, "minLength",
+            (parameter->traits & API_WORD) != 0 ? 1 : ADMIN_USER_SECRET_BYTES_MIN);
+        json_put_u64(schema, "maxLength", API_SEGMENT_BYTES_MAX);
+    }
+    if (flag == NULL || (parameter->traits & (API_NUMBER | API_BOOL)) != 0)
+        return;
+    if (flag->kind == ADMIN_FLAG_DURATION || flag->kind == ADMIN_FLAG_SIZE)
+        json_put_text(
+            schema, "pattern", flag->kind == ADMIN_FLAG_SIZE ? SIZE_PATTERN : DURATION_PATTERN);
+    if (flag->choices == NULL || flag->has_others)
+        return;
+    struct json_value *choices = json_make_array();
+    for (const char *at = flag->choices; *at != 0; at += *at == '|') {
+        json_append_bytes(choices, bytes_make(at, strcspn(at, "|")));
+        at += strcspn(at, "|");
+    }
+    json_put(schema, "enum", choices);
+}
+
+static void put_description(struct json_value *schema, const struct api_route *route,
+    const struct api_parameter *parameter, const struct admin_flag *flag)
+{
+    char command[ADMIN_COMMAND_NAME_BYTES], text[2 * LINE_BYTES] = "";
+    const char *who =
+        (parameter->traits & API_OPERATORS) != 0         ? " Only an operator may give it."
+        : api_access_is_administrators(route, parameter) ? " Only an administrator may give it."
+        : (parameter->traits & API_OWNERS) != 0 ? " Only an owner or an administrator may give it."
+                                                : "";
+
+    api_route_command(route->command, route->word, command);
+    if (strcmp(parameter->name, "confirm") == 0)
+        json_put_text(
+            schema, "description", "The last name or id in the path. A dry run ignores it.");
+    else if (strcmp(parameter->name, "dryRun") == 0)
+        json_put_text(schema, "description", "Check the request and change nothing.");
+    else if (strcmp(parameter->name, "secretKey") == 0)
+        json_put_text(schema, "description", "Use this secret key instead of generating one.");
+    else if (flag != NULL && text_format(text, sizeof(text), "As --%s of tidectl %s: %s.%s",
+                                 flag->name, command, flag->help, who))
+        json_put_text(schema, "description", text);
+}
+
 static struct json_value *parameter_schema(
     const struct api_route *route, const struct api_parameter *parameter)
 {
     unsigned traits = parameter->traits;
-    char flag[API_NAME_BYTES], command[ADMIN_COMMAND_NAME_BYTES], text[LINE_BYTES];
+    const struct admin_flag *flag =
+        (traits & (API_OWN | API_WORD)) == 0 ? api_route_flag_of(route, parameter->name) : NULL;
     struct json_value *schema = with_text("type", (traits & API_NUMBER) != 0 ? "integer"
+                                                  : (traits & API_REAL) != 0 ? "number"
                                                   : (traits & API_BOOL) != 0 ? "boolean"
                                                   : (traits & API_MAP) != 0  ? "object"
                                                                              : "string");
 
+    put_limits(schema, parameter, flag);
+    if ((traits & API_MAP) != 0)
+        json_put(schema, "additionalProperties", with_text("type", "string"));
     if ((traits & API_LIST) != 0)
         schema = array_of(schema);
-    api_route_flag(parameter->name, flag);
-    api_route_command(route->command, route->word, command);
-    (void)text_format(text, sizeof(text), "As --%s of tidectl %s.%s", flag, command,
-        (traits & API_OPERATORS) != 0 ? " Only an operator may give it." : "");
-    if (strcmp(parameter->name, "confirm") == 0)
-        json_put_text(schema, "description", "The name or id after the instance's in the path.");
-    else if ((traits & (API_OWN | API_WORD)) == 0)
-        json_put_text(schema, "description", text);
+    put_description(schema, route, parameter, flag);
     return schema;
 }
 
@@ -79,7 +129,8 @@ static void parameter_append(struct json_value *list, struct bytes name, const c
 static void parameter_put(const struct api_route *route, const struct api_parameter *parameter,
     struct json_value *list, struct json_value *body)
 {
-    bool is_required = (parameter->traits & API_REQUIRED) != 0;
+    bool is_required = (parameter->traits & API_REQUIRED) != 0 ||
+                       (route->is_destructive && strcmp(parameter->name, "confirm") == 0);
     struct bytes name = bytes_from_text(parameter->name);
 
     if (route->method[0] != 'P') {
@@ -97,6 +148,7 @@ static void put_parameters(struct json_value *operation, const struct api_route 
     struct api_parameters parameters;
 
     json_put(body, "required", json_make_array());
+    json_put_bool(body, "additionalProperties", false);
     json_put(body, "properties", json_make_object());
     for (const char *at = route->path; (at = strchr(at, '{')) != NULL; at++)
         parameter_append(list, bytes_make(at + 1, strcspn(at + 1, "}")), "path", true,
@@ -107,11 +159,33 @@ static void put_parameters(struct json_value *operation, const struct api_route 
     if (strcmp(route->method, "GET") != 0)
         json_append(list, with_text("$ref", "#/components/parameters/change"));
     json_put(operation, "parameters", list);
-    if (route->method[0] == 'P')
-        json_put(operation, "requestBody",
-            wrap("content", wrap("application/json", wrap("schema", body))));
-    else
+    if (route->method[0] != 'P') {
         json_release(body);
+        return;
+    }
+    struct json_value *request = wrap("content", wrap("application/json", wrap("schema", body)));
+    if (json_count(json_get(body, "required")) > 0)
+        json_put_bool(request, "required", true);
+    json_put(operation, "requestBody", request);
+}
+
+/* A dry run has no row to show, so these changes then give another answer. */
+static struct json_value *answer_schema(const struct api_route *route)
+{
+    static const char *const of_rows[] = { "Instance", "Topic", "Group", "User", "Secret", "Sent",
+        "Resent", "Handled" };
+
+    if (route->schema[0] == '[')
+        return array_of(reference(route->schema + 2));
+    for (size_t i = 0; i < ARRAY_COUNT(of_rows) && strcmp(route->method, "GET") != 0; i++) {
+        if (strcmp(route->schema, of_rows[i]) != 0)
+            continue;
+        struct json_value *either = json_make_array();
+        json_append(either, reference(route->schema));
+        json_append(either, reference("DryRun"));
+        return wrap("anyOf", either);
+    }
+    return reference(route->schema);
 }
 
 static struct json_value *responses_json(const struct api_route *route)
@@ -121,9 +195,7 @@ static struct json_value *responses_json(const struct api_route *route)
     if (route->schema == NULL)
         json_put(content, "application/octet-stream", json_make_object());
     else
-        json_put(content, "application/json",
-            wrap("schema", route->schema[0] == '[' ? array_of(reference(route->schema + 2))
-                                                   : reference(route->schema)));
+        json_put(content, "application/json", wrap("schema", answer_schema(route)));
     if (route->handle == api_reports_bills)
         json_put(content, "text/csv", json_make_object());
     json_put(done, "content", content);
@@ -139,7 +211,9 @@ static struct json_value *operation_json(const struct api_route *route)
         [API_RIGHT_FIGURES] = "figures",
         [API_RIGHT_MANAGER] = "manager",
         [API_RIGHT_TOPIC] = "topic",
-        [API_RIGHT_GROUP] = "group" };
+        [API_RIGHT_GROUP] = "group",
+        [API_RIGHT_OWNER] = "owner",
+        [API_RIGHT_ADMINISTRATOR] = "administrator" };
     struct json_value *operation = with_text("operationId", route->id);
     char actions[ACCESS_ACTIONS_TEXT_BYTES], command[ADMIN_COMMAND_NAME_BYTES];
 

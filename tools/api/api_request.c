@@ -113,6 +113,10 @@ static enum status value_add(
         return REFUSE("a key in %s is empty or contains =", collecting->name);
     if (text == NULL && scalar != NULL) {
         printed = json_print(request->arena->mem, scalar, JSON_STYLE_WIRE);
+        char *point = strchr(printed, '.');
+
+        if (point != NULL && strcmp(point, ".0") == 0) /* JSON Schema calls 8.0 an integer. */
+            *point = 0;
         text = strcmp(printed, "null") == 0 ? NULL : printed;
     }
     /* A form sends its empty fields too. In a change, an empty text may be a mistake. */
@@ -200,6 +204,9 @@ static enum status head_read(struct api_request *request, const struct json_valu
             return REFUSE("the request's first line lacks the text \"%s\"", keys[i]);
         *fields[i] = api_request_format(request, "%s", text);
     }
+    /* A node of an earlier version names no roles. */
+    request->role = api_request_format(request, "%s", json_get_text(head, "role", "operator"));
+    request->instance = api_request_format(request, "%s", json_get_text(head, "instance", ""));
     TRY(path_parse(request, path, why));
     return values_collect(request, json_get(head, "query"), why);
 }

@@ -2,7 +2,7 @@
  * and then the HTTP body.
  *
  *   {"method": "POST", "path": "/api/v1/instances/shop/topics", "query": {"dryRun": "true"},
- *    "user": "", "actor": "@operator", "peer": "192.0.2.7"}
+ *    "user": "", "actor": "@operator", "role": "operator", "peer": "192.0.2.7"}
  *   {"topic": "orders", "queues": 4}
  *
  * The parameters of the query and the members of the body become one list of named texts. */
@@ -30,6 +30,8 @@ struct api_request {
     const char *method;
     const char *user; /* "" for an operator */
     const char *actor, *peer;
+    const char *role;     /* of an operator or a person; otherwise the user's row has it */
+    const char *instance; /* in which a person has that role; "" for all others */
     const char *segments[API_SEGMENTS_MAX]; /* of the path after /api/v1/, decoded */
     unsigned segment_count;
     struct api_value values[API_VALUES_MAX];

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 
-#define OF_INSTANCE   "instances/{instance}/"
+#define OF_INSTANCE   "instances/{instance}"
 #define SUBJECT_INDEX 3u /* instances/I/topics/SUBJECT */
 #define REFUSE(...)   ((void)text_format(why, API_REQUEST_WHY_BYTES, __VA_ARGS__), STATUS_INVALID)
 
@@ -60,9 +60,11 @@ static void parameter_add(struct api_parameters *parameters, const struct api_pa
 /* A value that help calls N is a number, even if tidectl takes a word for it too. */
 static struct api_parameter parameter_of(const struct admin_flag *flag)
 {
-    struct api_parameter out = { .traits = flag->kind == ADMIN_FLAG_BOOL   ? API_BOOL
+    bool is_bool = flag->kind == ADMIN_FLAG_BOOL || strcmp(flag->value, "BOOL") == 0;
+    bool is_number = flag->kind == ADMIN_FLAG_NUMBER || strcmp(flag->value, "N") == 0;
+    struct api_parameter out = { .traits = is_bool                         ? API_BOOL
                                            : flag->kind == ADMIN_FLAG_LIST ? API_LIST
-                                           : strcmp(flag->value, "N") == 0 ? API_NUMBER
+                                           : is_number                     ? API_NUMBER
                                                                            : 0 };
     size_t used = 0;
 
@@ -94,6 +96,19 @@ void api_route_parameters(const struct api_route *route, struct api_parameters *
         parameter_add(out, &(const struct api_parameter){ "confirm", API_OWN });
     if (strcmp(route->method, "GET") != 0)
         parameter_add(out, &(const struct api_parameter){ "dryRun", API_BOOL });
+}
+
+const struct admin_flag *api_route_flag_of(const struct api_route *route, const char *name)
+{
+    char wanted[API_NAME_BYTES];
+
+    api_route_flag(name, wanted);
+    for (const struct admin_flag *at = route->command->flags; at != NULL && at->name != NULL;
+        at++) {
+        if (strcmp(at->name, wanted) == 0)
+            return at;
+    }
+    return NULL;
 }
 
 void api_route_command(const struct admin_command *command, const char *word, char *out)
@@ -160,7 +175,8 @@ const char *api_route_subject(const struct api_route *route, const struct api_re
         if ((at->traits & API_REQUIRED) != 0 && (at->traits & API_WORD) != 0)
             return api_request_text(request, at->name, NULL);
     }
-    return NULL;
+    return strcmp(route->command->noun, "instance") == 0 ? api_route_instance(route, request)
+                                                         : NULL;
 }
 
 void api_route_flag(const char *name, char out[API_NAME_BYTES])

@@ -18,10 +18,12 @@ enum api_trait {
     API_OWN = 32,  /* the route's handler reads it */
     API_REQUIRED = 64,
     API_OPERATORS = 128, /* a user may not give it */
+    API_OWNERS = 256,    /* only an owner or an administrator may give it */
+    API_REAL = 512,
 };
 
 #define API_NAME_BYTES     32
-#define API_PARAMETERS_MAX 16
+#define API_PARAMETERS_MAX 24
 
 struct api_parameter {
     char name[API_NAME_BYTES]; /* an empty one closes a list */
@@ -41,9 +43,11 @@ enum api_right {
     API_RIGHT_OPERATOR, /* the default */
     API_RIGHT_MEMBER,   /* every user of the instance; the answer has what the user may see */
     API_RIGHT_FIGURES,  /* get on the pattern * of topics */
-    API_RIGHT_MANAGER,  /* an admin user without access rules */
+    API_RIGHT_MANAGER,  /* an owner or an admin user whom no rule limits; a viewer may read */
     API_RIGHT_TOPIC,    /* one of `actions` on the topic that is the route's subject */
     API_RIGHT_GROUP,    /* the same on a group */
+    API_RIGHT_OWNER,    /* an administrator, or an owner who gives only parameters of API_OWNERS */
+    API_RIGHT_ADMINISTRATOR,
 };
 
 struct api_route {
@@ -73,6 +77,8 @@ void api_route_parameters(const struct api_route *route, struct api_parameters *
 /* Returns the parameter of that name, or NULL. */
 const struct api_parameter *api_route_parameter(
     const struct api_parameters *parameters, const char *name);
+/* Returns the operation's flag for a parameter, or NULL. */
+const struct admin_flag *api_route_flag_of(const struct api_route *route, const char *name);
 /* Writes "message dlq list" to `out` (ADMIN_COMMAND_NAME_BYTES). `word` may be NULL. */
 void api_route_command(const struct admin_command *command, const char *word, char *out);
 /* Checks the names and kinds of the request's values. INVALID with a sentence in `why`
@@ -81,8 +87,8 @@ MUST_USE enum status api_route_check(
     const struct api_route *route, const struct api_request *request, char *why);
 /* Returns the name of the instance in the path, or NULL. */
 const char *api_route_instance(const struct api_route *route, const struct api_request *request);
-/* Returns the topic, group, user or message that the request is about, or NULL. It is the name
- * after the instance's in the path, or else the required argument. */
+/* Returns the instance, topic, group, user or message that the request is about, or NULL. It is the
+ * name after the instance's in the path, or else the required argument. */
 const char *api_route_subject(const struct api_route *route, const struct api_request *request);
 /* Writes the flag's name for a parameter: "max-attempts" for "maxAttempts". */
 void api_route_flag(const char *name, char out[API_NAME_BYTES]);

@@ -7,6 +7,7 @@
 #include "tools/admin/messages/admin_message.h"
 #include "tools/admin/tenants/admin_acl.h"
 #include "tools/admin/tenants/admin_group.h"
+#include "tools/admin/tenants/admin_instance_commands.h"
 #include "tools/admin/tenants/admin_purge.h"
 #include "tools/admin/tenants/admin_topic.h"
 #include "tools/admin/tenants/admin_user.h"
@@ -21,8 +22,37 @@
 /* Requests without credentials from a user's networks act as that user. An admin could take over
  * the clients of another instance with them, so `from` is for operators. */
 #define NETWORKS { "from", API_OPERATORS }
+#define SECRET { "secretKey", API_OWN }
+/* An owner changes these settings of its instance. A new setting is the administrator's until it is
+ * listed here. */
+#define OWNER_SETTINGS { "retention", API_OWNERS }, { "maxDelay", API_OWNERS }, \
+    { "ratio", API_OWNERS | API_REAL }, { "brokerName", API_OWNERS }, { "delayLevels", API_OWNERS }, \
+    { "autoCreateTopics", API_OWNERS | API_BOOL }, { "spareBroker", API_OWNERS | API_BOOL }, \
+    { "autoQueues", API_OWNERS | API_BOOL }, { "maxPullMessages", API_OWNERS | API_NUMBER }
 
 const struct api_route api_route_table[] = {
+    { "POST", "instances", "createInstance",
+        "Create an instance",
+        .command = &admin_instance_create, .schema = "Instance",
+        WITH({ "instance", API_WORD | API_REQUIRED }, API_FLAGS, { "ratio", API_REAL }),
+        .right = API_RIGHT_ADMINISTRATOR },
+    { "GET", "instances/{instance}", "showInstance",
+        "Show an instance's settings, state and storage use",
+        .command = &admin_instance_show, .schema = "Instance",
+        .right = API_RIGHT_FIGURES },
+    { "PATCH", "instances/{instance}", "updateInstance",
+        "Change an instance's capacity or settings",
+        .command = &admin_instance_update, .schema = "Instance",
+        WITH(OWNER_SETTINGS, API_FLAGS, { "confirm", API_OWN }),
+        .right = API_RIGHT_OWNER, .handle = api_settings_update_instance },
+    { "DELETE", "instances/{instance}", "deleteInstance",
+        "Delete an instance with its users, topics, groups and messages",
+        .command = &admin_instance_delete, .schema = "DeletedInstance",
+        .right = API_RIGHT_ADMINISTRATOR, .is_destructive = true },
+    { "GET", INSTANCE "endpoints", "showEndpoints",
+        "Show the endpoints and the CA certificate that clients need",
+        .command = &admin_instance_endpoints, .schema = "Endpoints",
+        .right = API_RIGHT_MEMBER },
     { "GET", INSTANCE "overview", "overview",
         "Sum up the rates and the lag, and list the groups that are most behind",
         .command = &admin_topic_list, .schema = "Overview",
@@ -170,12 +200,16 @@ const struct api_route api_route_table[] = {
     { "POST", INSTANCE "users", "createUser",
         "Create a user and return its secret key",
         .command = &admin_user_create, .schema = "Secret",
-        WITH({ "user", API_WORD | API_REQUIRED }, API_FLAGS, NETWORKS),
+        WITH({ "user", API_WORD | API_REQUIRED }, API_FLAGS, NETWORKS, SECRET, { "role", API_OWNERS }),
         .right = API_RIGHT_MANAGER, .handle = api_users_create },
+    { "GET", INSTANCE "users/{user}", "showUser",
+        "Show a user, and when its old secret key was last used",
+        .command = &admin_user_show, .schema = "User",
+        .right = API_RIGHT_MANAGER },
     { "PATCH", INSTANCE "users/{user}", "updateUser",
-        "Change a user's admin rights or its networks",
+        "Change a user's role, admin rights or networks, or end its old secret key",
         .command = &admin_user_update, .schema = "User",
-        WITH({ "admin", API_BOOL | API_OWN }, NETWORKS),
+        WITH({ "admin", API_BOOL | API_OWN }, NETWORKS, { "role", API_OWNERS }, API_FLAGS),
         .right = API_RIGHT_MANAGER, .handle = api_users_update },
     { "DELETE", INSTANCE "users/{user}", "deleteUser",
         "Delete a user",
@@ -183,7 +217,7 @@ const struct api_route api_route_table[] = {
         .right = API_RIGHT_MANAGER, .is_destructive = true, .handle = api_users_change },
     { "POST", INSTANCE "users/{user}/rotate", "rotateUser",
         "Replace a user's secret key and return the new one",
-        .command = &admin_user_rotate, .schema = "Secret",
+        .command = &admin_user_rotate, .schema = "Secret", WITH(API_FLAGS, SECRET),
         .right = API_RIGHT_MANAGER, .is_destructive = true, .handle = api_users_change },
     { "GET", INSTANCE "rules", "listRules",
         "List the access rules",

@@ -1,7 +1,8 @@
-/* The routes that change the settings of a topic or a group. Some changes need more than the
- * route's own right (net/proto/access_tenant.h). The metadata service checks them too, but it sees
- * neither a dry run nor the client's address. */
+/* The routes that change the settings of a topic, a group or an instance. Some changes need more
+ * than the route's own right (net/proto/access_tenant.h). The metadata service checks them too, but
+ * it does not see the client's address. */
 #include "net/proto/access_tenant.h"
+#include "tools/admin/tenants/admin_instance_commands.h"
 #include "tools/admin/tenants/row_settings.h"
 #include "tools/api/api_handlers.h"
 
@@ -45,4 +46,19 @@ int api_settings_update(struct api_call *call)
     if (!call->caller.is_operator)
         ADMIN_TRY(tenant_check(call, &input));
     return api_call_run(call, &input);
+}
+
+int api_settings_update_instance(struct api_call *call)
+{
+    struct json_value *names =
+        admin_instance_unknown_topics(&call->admin->service->view, call->instance);
+    size_t count = api_request_is_true(&call->request, "autoQueues") ? json_count(names) : 0;
+
+    json_release(names);
+    if (count > 0 && api_call_confirm(call) != ADMIN_DONE)
+        return api_call_fail(call, ADMIN_USAGE,
+            "the earlier use of %zu topic(s) is unknown, and " ADMIN_INSTANCE_GROWTH_RISK
+            "; to let them grow, the parameter confirm must be \"%s\"",
+            count, call->instance);
+    return api_call_forward(call);
 }

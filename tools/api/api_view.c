@@ -49,7 +49,8 @@ static void put_anonymous_operator(struct json_value *entry)
 {
     json_put_text(entry, "operator", NULL);
     json_put_text(entry, "operatorName", NULL);
-    if (json_get_text(entry, "user", NULL) == NULL)
+    const char *user = json_get_text(entry, "user", NULL);
+    if (user == NULL || (user[0] == '@' && strchr(user, ':') != NULL)) /* a key or a person */
         json_put_text(entry, "user", "@operator");
 }
 
@@ -64,7 +65,7 @@ struct view {
     void (*finish)(struct json_value *copy);
 };
 
-#define CHANGE "outcome dryRun subject wouldBe "
+#define CHANGE "outcome dryRun subject wouldBe warning removes removesComplete "
 #define COUNTS "inflight ready lag lagMs inflightMs readyMs "
 
 /* clang-format off */
@@ -72,6 +73,11 @@ static const struct view views[] = {
     { "Outcome", .fields = CHANGE "user restricted keptDenyRules " },
     { "Overview", .fields = "instance topics mirroredTopics groups sendRate receiveRate storedBytes lag "
         "deadLetters unhandledDeadLetters behind:Group busiest:Topic " },
+    { "Instance", .fields = CHANGE "instance id shards initialShards replicas ackQuorum route retentionMs "
+        "maxDelayMs created state mode policy reserved ratio maxTps maxStorageBytes storageFull "
+        "storageReserveUsed brokerName autoCreateTopics spareBroker delayLevels maxPullMessages "
+        "openRoutes autoQueues storedBytes storageLimitBytes deletedBytes " },
+    { "Endpoints", .fields = "instance region endpoints ca " },
     { "Mirror", .fields = "topic state mirror source queues copied left skipped lagMs lastMessage hasGap " },
 
     { "Topic", .fields = CHANGE "topic id type queues writeQueues permission created maxSendTps number "
@@ -124,8 +130,9 @@ static const struct view views[] = {
     { "Transactions", .fields = "open parked transactions:Transaction more older " },
     { "Transaction", .fields = "messageId transactionId topic queue stored checks nextCheck parked expires outcome dryRun " },
 
-    { "User", .fields = CHANGE "accessKey enabled admin restricted from created " },
-    { "Secret", .fields = CHANGE "accessKey secretKey " },
+    { "User", .fields = CHANGE "accessKey enabled admin restricted role from created rotated "
+        "oldSecretUntil oldSecretLastUsed " },
+    { "Secret", .fields = CHANGE "accessKey secretKey oldSecretUntil " },
     { "Rule", .fields = "user effect resource pattern actions from " },
     { "AuditEntry", .fields = "id at index operator operatorName user command object instance arguments "
         "outcome details ", is_of_tenant, put_anonymous_operator },

@@ -420,6 +420,7 @@ static int write_user(struct backup_restore *restore, const struct meta_user *sa
         .networks = saved->networks,
         .rules = saved->rules,
         .is_restricted = saved->is_restricted,
+        .role = saved->role,
         .mirror_source = saved->mirror_source, /* or its mirror could no longer update it */
         .secret_key = kept.size_bytes > 0 ? kept : bytes_from_text(drawn) };
     ask(restore->meta, &command, &answer);

@@ -48,11 +48,11 @@ static const struct admin_flag view_flags[] = {
 };
 
 static const struct tool_command *const nouns[] = { tool_cmd_dev, tool_cmd_cluster, tool_cmd_token,
-    tool_cmd_login, tool_cmd_operator, tool_cmd_upgrade, tool_cmd_audit, tool_cmd_instance,
-    tool_cmd_shard, tool_cmd_meta, tool_cmd_compute, tool_cmd_storage, tool_cmd_bucket,
-    tool_cmd_topic, tool_cmd_group, tool_cmd_user, tool_cmd_acl, tool_cmd_apply, tool_cmd_export,
-    tool_cmd_message, tool_cmd_mirror, tool_cmd_bill, tool_cmd_whatif, tool_cmd_context,
-    tool_cmd_completion };
+    tool_cmd_login, tool_cmd_operator, tool_cmd_api_key, tool_cmd_upgrade, tool_cmd_audit,
+    tool_cmd_instance, tool_cmd_shard, tool_cmd_meta, tool_cmd_compute, tool_cmd_storage,
+    tool_cmd_bucket, tool_cmd_topic, tool_cmd_group, tool_cmd_user, tool_cmd_acl, tool_cmd_apply,
+    tool_cmd_export, tool_cmd_message, tool_cmd_mirror, tool_cmd_bill, tool_cmd_whatif,
+    tool_cmd_context, tool_cmd_completion };
 
 const struct tool_command *tool_commands_at(unsigned index)
 {

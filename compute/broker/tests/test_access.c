@@ -4,6 +4,7 @@
 
 #include <criterion/criterion.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/tests/event_spy.h"
@@ -120,6 +121,37 @@ Test(access, a_classic_signature_covers_the_fields_and_the_body, .init = make, .
     cr_expect_eq(access_authenticate_classic(access_, &request, &grant, &is_unknown, text),
         STATUS_UNAUTHENTICATED);
     cr_expect(strstr(text, "AclClientRPCHook") != NULL && strstr(text, "--from") != NULL);
+}
+
+Test(access, an_old_secret_ends_with_its_time, .init = make, .fini = done)
+{
+    const char *header = "MQv2-HMAC-SHA1 Credential=AK, SignedHeaders=x-mq-date-time, Signature=%s";
+    const char *date = "20261125T032618Z";
+    const struct meta_row row = { .table = META_TABLE_USER,
+        .user = { .id = { 1 },
+            .instance = { 9 },
+            .access_key = BYTES_LITERAL("AK"),
+            .secret_key = BYTES_LITERAL("new"),
+            .old_secret_key = BYTES_LITERAL("SK"),
+            .old_until_ms = env_wall_ms(env) + 5000,
+            .enabled = true } };
+
+    env->bug = getenv("TIDE_BUG");
+    cr_assert_eq(authenticate(header, "SK", date, false, true, false), STATUS_OK);
+    const struct access_grant earlier = grant;
+    fake_meta_put(&row);
+    turn();
+    cr_expect(access_holds(access_, &earlier), "an open call continues");
+    cr_expect_eq(authenticate(header, "new", date, false, true, false), STATUS_OK);
+    cr_expect_eq(access_old_used_ms(access_, row.user.id), 0);
+    cr_expect_eq(authenticate(header, "SK", date, false, true, false), STATUS_OK);
+    cr_expect_neq(access_old_used_ms(access_, row.user.id), 0);
+    cr_expect_eq(authenticate(header, "other", date, false, true, false), STATUS_UNAUTHENTICATED);
+    env_sim_run_until(world, env_sim_now_ns(world) + 5000000000);
+    cr_expect_eq(authenticate(header, "SK", date, false, true, false), STATUS_UNAUTHENTICATED,
+        "a request that is accepted too late");
+    cr_expect_not(access_holds(access_, &earlier));
+    cr_expect_eq(authenticate(header, "new", date, false, true, false), STATUS_OK);
 }
 
 Test(access, header_forms, .init = make, .fini = done)

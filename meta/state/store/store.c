@@ -407,15 +407,17 @@ static struct sql_stmt *by_key(struct store *store, const char *text, uint64_t a
 
 /* Takes the row with this key out of the hash and the cache; *was_there: there was one. */
 static MUST_USE enum status hash_take_out(
-    struct store *store, const struct key *key, enum meta_table table, bool *was_there)
+    struct store *store, const struct key *key, const struct meta_row *row, bool *was_there)
 {
-    struct sql_stmt *stmt = by_key(store, texts_of(table)->get, key->a, key->b);
+    struct sql_stmt *stmt = by_key(store, texts_of(row->table)->get, key->a, key->b);
     enum status status = sql_step(stmt);
 
     *was_there = status == STATUS_OK;
+    if (store->trial != NULL)
+        store_trial_note(store, row, *was_there ? sql_column_bytes(stmt, 0) : BYTES_NONE);
     if (status == STATUS_OK) {
         store->hash -= hash_row(sql_column_bytes(stmt, 0));
-        status = store_cache_take_out(store, table, sql_column_bytes(stmt, 0));
+        status = store_cache_take_out(store, row->table, sql_column_bytes(stmt, 0));
     }
     sql_reset(stmt);
     return status == STATUS_END ? STATUS_OK : status;
@@ -457,7 +459,7 @@ enum status store_put(struct store *store, const struct meta_row *row)
         TRY(store->observer(store->observer_context, row));
     meta_row_encode(&out, row);
     ASSERT(!out.failed); /* the state machine checks the length of texts */
-    TRY(hash_take_out(store, &key, row->table, &was_there));
+    TRY(hash_take_out(store, &key, row, &was_there));
     ASSERT_IF(row->deleted, was_there);
     if (row->deleted)
         TRY(sql_run(by_key(store, texts_of(row->table)->remove, key.a, key.b)));

@@ -51,6 +51,11 @@ void store_set_time_ms(struct store *store, uint64_t time_ms);
 
 MUST_USE enum status store_begin(struct store *store);
 MUST_USE enum status store_commit(struct store *store, uint64_t index, uint64_t term);
+/* A trial is a transaction that is always rolled back. After a failure of either call, the store is
+ * only good for store_close(). */
+MUST_USE enum status store_trial_begin(struct store *store);
+/* Returns `status`, the outcome of the trial's own statements, if that is a failure. */
+MUST_USE enum status store_trial_end(struct store *store, enum status status);
 /* Moves the WAL into the database: what is committed becomes durable. Outside a transaction. */
 MUST_USE enum status store_checkpoint(struct store *store);
 
@@ -120,6 +125,8 @@ enum store_kind {
     STORE_KIND_MIRROR = 60,        /* meta/state/mirror/fsm_mirror_state.c */
     STORE_KIND_POINT_KEY = 64,     /* key 0: see seal_keeper_point_key() */
     STORE_KIND_DELETED_CAPS = 68,  /* meta/state/fsm_tenant.c */
+    STORE_KIND_API_KEY = 72,       /* net/proto/api_key.h */
+    STORE_KIND_LOGOUTS = 73,       /* meta/state/logins/logouts.h */
 };
 
 /* NOT_FOUND. *out borrows from the arena. */

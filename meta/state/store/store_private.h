@@ -15,6 +15,14 @@ struct store_cache {
     struct store_ids *ids;
 };
 
+/* What a rollback of the database does not restore. */
+struct store_trial {
+    uint64_t hash, time_ms, request_count;
+    uint32_t format;
+    bool has_ledger;
+    struct store_undo *undos; /* newest first */
+};
+
 struct store {
     struct mem *mem;
     const char *vfs; /* borrowed */
@@ -29,6 +37,7 @@ struct store {
     uint64_t read_count;
     uint64_t request_count;
     bool in_transaction;
+    struct store_trial *trial; /* NULL outside a trial */
     struct store_changes changes;
     struct store_cache cache;
     bool has_ledger; /* its table is there */
@@ -45,6 +54,9 @@ MUST_USE enum status store_take(struct sql_stmt *stmt, struct arena *arena, stru
 MUST_USE enum status store_reload(struct store *store);
 /* Checks whether the table of items exists, and adds the hash of its rows to *sum. */
 MUST_USE enum status store_item_load(struct store *store, uint64_t *sum);
+
+/* Keeps the row that will undo the writing of `row`. `before` is what is stored, or empty. */
+void store_trial_note(struct store *store, const struct meta_row *row, struct bytes before);
 
 /* Visits the rows of all nodes, as store_all() does. */
 MUST_USE enum status store_cache_nodes(struct store *store, store_row_visit visit, void *context);

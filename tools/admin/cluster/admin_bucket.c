@@ -194,10 +194,8 @@ struct json_value *admin_bucket_json(struct admin_meta *meta)
 int admin_bucket_change(
     struct admin *admin, const struct meta_command *command, struct json_value **out)
 {
-    if (!admin->is_dry_run) {
-        ADMIN_TRY(admin_meta_submit(admin->service, command, admin_deadline_ns(admin), "bucket"));
-        ADMIN_TRY(admin_meta_look(admin->service, "bucket"));
-    }
+    ADMIN_TRY(admin_meta_submit(admin->service, command, admin_deadline_ns(admin), "bucket"));
+    ADMIN_TRY(admin_meta_look(admin->service, "bucket"));
     *out = admin_bucket_json(admin->service);
     return ADMIN_DONE;
 }

@@ -201,11 +201,10 @@ static int change(
     if (claimer == NULL)
         return admin_fail(admin, ADMIN_UNREACHABLE, "bucket set", "start a storage node",
             "no storage node is running that could test the bucket");
-    if (!admin->is_dry_run) {
-        env_secret(admin->env, &settings.generation, sizeof(settings.generation));
-        settings.generation |= 1;
+    env_secret(admin->env, &settings.generation, sizeof(settings.generation));
+    settings.generation |= 1;
+    if (!admin->is_dry_run)
         ADMIN_TRY(probe(admin, claimer, BUCKET_CLAIM, &settings, false, rule));
-    }
     if (rule[0] != 0)
         admin_advise(admin, "warning: %s Remove the rule.", rule);
     bucket_settings_encode(&encoded, &settings);

@@ -172,9 +172,15 @@ static void add_user(
     struct line line, const struct events_record *record, const struct meta_user *user)
 {
     char networks[ACCESS_CHANGE_TEXT_BYTES];
+    uint64_t changes = record->type == META_USER_UPDATE ? record->to : 0;
+    const char *role = access_role_name((enum access_role)user->role);
 
-    if (user->is_admin || record->type == META_USER_UPDATE)
+    if (user->is_admin || (record->type == META_USER_UPDATE && changes == 0))
         add_bool(line, "admin", user->is_admin);
+    if (role != NULL || (changes & META_USER_SETS_ROLE) != 0)
+        add(line, "role=%s", role != NULL ? role : "none");
+    if ((changes & META_USER_DROPS_OLD) != 0)
+        add_bool(line, "drop-old", true);
     if (user->is_restricted)
         add_bool(line, "restricted", true);
     access_networks_format(user->networks, networks);
@@ -242,6 +248,8 @@ void audit_details_write(const struct events_record *record, char *out, size_t o
         record->type == META_USERS_MOVE || meta_row_decode(&in, &row) != STATUS_OK)
         return;
     out[0] = 0;
+    if (record->type == META_USER_ROTATE)
+        add_number(line, "keep-old-ms", record->to);
     if (has_no_settings(record->type))
         return;
     if (row.table == META_TABLE_CLUSTER)

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "net/proto/access_rule.h"
+#include "net/proto/api_key.h"
 #include "net/proto/ask.h"
 #include "net/proto/enrol.h"
 #include "net/proto/loss.h"
@@ -140,7 +141,7 @@ static void arguments(const struct events_record *record, char *out, size_t out_
         SAY("%.*s", ADMIN_TEXT(record->detail));
         return;
     }
-    if (record->type == META_BUCKET_SET) {
+    if (record->type == META_BUCKET_SET || (record->type == META_USER_UPDATE && record->to != 0)) {
         audit_details_write(record, out, out_bytes);
         return;
     }
@@ -152,6 +153,9 @@ static void arguments(const struct events_record *record, char *out, size_t out_
         SAY("%s", record->to != 0 ? "on" : "off");
     if (record->type == META_TOKEN_CREATE && enrol_role_name((uint8_t)record->from) != NULL)
         SAY("role=%s uses=%" PRIu64, enrol_role_name((uint8_t)record->from), record->to);
+    if (record->type == META_API_KEY_CREATE &&
+        cluster_role_name((enum cluster_role)(uint8_t)record->from) != NULL)
+        SAY("role=%s", cluster_role_name((enum cluster_role)(uint8_t)record->from));
     if (meta_row_decode(&in, &row) != STATUS_OK)
         return;
     if (record->type == META_USER_UPDATE && row.table == META_TABLE_USER) {

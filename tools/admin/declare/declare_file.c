@@ -91,7 +91,7 @@ static void refuse_unknown(
     const char *nearest = file->error_count >= DECLARE_ERRORS_MAX
                               ? NULL
                               : admin_suggest_among(key->text, fields->names, fields->count);
-    char all[128] = "";
+    char all[256] = "";
 
     for (unsigned i = 0; i < fields->count; i++)
         (void)text_format(all + strlen(all), sizeof(all) - strlen(all), "%s%s", i == 0 ? "" : ", ",
@@ -485,7 +485,8 @@ static void read_section(struct declare_file *file, const struct fields *fields,
             count, section);
 }
 
-/* Returns a value in lower case, in the file's arena. A list's entries are joined by commas. */
+/* Returns a value in the file's arena, in lower case unless it is a name. A list's entries are
+ * joined by commas. */
 static const char *instance_text(
     struct declare_file *file, const struct fields *fields, unsigned index)
 {
@@ -496,7 +497,9 @@ static const char *instance_text(
     if (value->kind != YAML_TREE_LIST || strcmp(fields->names[index], "delayLevels") != 0) {
         const char *text = text_of(file, fields, index);
 
-        return text == NULL ? NULL : lower_case(text, out);
+        if (text == NULL || strcmp(fields->names[index], "brokerName") == 0)
+            return text;
+        return lower_case(text, out);
     }
     for (const struct yaml_tree *entry = value->first; entry != NULL; entry = entry->next)
         (void)text_format(out + strlen(out), VALUE_BYTES - strlen(out), "%s%s",

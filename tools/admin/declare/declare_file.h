@@ -1,5 +1,5 @@
-/* The file of `tidectl apply` and `tidectl export` (docs/operating/apply.md): the topics, groups
- * and access rules that an instance should have. Reading it needs no cluster. */
+/* The file of `tidectl apply` and `tidectl export` (docs/operating/apply.md): the settings, topics,
+ * groups and access rules that an instance should have. Reading it needs no cluster. */
 #pragma once
 
 #include "base/arena.h"

@@ -13,6 +13,7 @@ struct planning {
     struct declare_file *file;
     struct declare_plan *plan;
     bool is_pruning;
+    uint64_t retention_ms; /* of the instance, after its own step */
 };
 
 const struct admin_kind declare_plan_scope = { "topic", META_TABLE_TOPIC, true, NULL };
@@ -142,7 +143,7 @@ static void settle_write_queues(struct planning *planning, const struct declare_
 
 static void check_retention(struct planning *planning, const struct declare_row *wanted)
 {
-    if (wanted->row.topic.retention_ms > planning->meta->instance.retention_ms)
+    if (wanted->row.topic.retention_ms > planning->retention_ms)
         declare_file_refuse(planning->file, ADMIN_CONFLICT, topic_line(wanted, "retention"),
             "topic %s cannot keep messages longer than its instance; raise that limit with "
             "`tidectl instance update --retention`",
@@ -168,8 +169,14 @@ static void plan_creation(struct planning *planning, const struct declare_row *w
     }
     check_format(planning, &row, wanted->line);
     (void)add_change(planning->plan, "create", &row, differences(&usual, &row, NULL, true));
-    (void)add_step(
-        planning->plan, DECLARE_ADD, is_topic ? META_TOPIC_CREATE : META_GROUP_CREATE, &row);
+    add_step(planning->plan, DECLARE_ADD, is_topic ? META_TOPIC_CREATE : META_GROUP_CREATE, &row)
+        ->is_dependent = is_topic && row.topic.retention_ms > planning->meta->instance.retention_ms;
+}
+
+/* 0 is no limit. */
+static bool is_shorter(uint64_t wanted_ms, uint64_t before_ms)
+{
+    return wanted_ms != 0 && wanted_ms < (before_ms != 0 ? before_ms : UINT64_MAX);
 }
 
 static void add_topic_update(struct planning *planning, const struct declare_row *wanted,
@@ -203,9 +210,16 @@ static void add_topic_update(struct planning *planning, const struct declare_row
     if (topic->type == META_TOPIC_PRIORITY && topic->queue_count > before->queue_count)
         step->note = "stored messages keep their level, so new messages of the added levels are "
                      "delivered before them";
-    if (topic->retention_ms != 0 &&
-        topic->retention_ms < (before->retention_ms != 0 ? before->retention_ms : UINT64_MAX))
+    step->topic = before->id;
+    step->is_dependent = wanted->row.topic.retention_ms > planning->meta->instance.retention_ms;
+    if (is_shorter(topic->lite_ttl_ms, before->lite_ttl_ms)) {
+        step->note = "its lite topics that were idle for the new lite TTL are removed";
+        step->keep_ms = topic->lite_ttl_ms;
+    }
+    if (is_shorter(topic->retention_ms, before->retention_ms)) {
         step->note = "its messages that are older than the new retention are removed";
+        step->keep_ms = topic->retention_ms;
+    }
 }
 
 static void plan_update(
@@ -405,7 +419,9 @@ static void plan_rules(struct planning *planning, const struct declare_section *
 
 static void check_levels(struct planning *planning, const struct declare_row *wanted)
 {
-    uint64_t max_ms = planning->meta->instance.max_delay_ms;
+    uint64_t max_ms = wanted->row.instance.max_delay_ms != 0
+                          ? wanted->row.instance.max_delay_ms
+                          : planning->meta->instance.max_delay_ms;
     char why[DELAY_LEVELS_WHY_BYTES];
     struct delay_levels levels;
 
@@ -417,31 +433,64 @@ static void check_levels(struct planning *planning, const struct declare_row *wa
             "update --max-delay`");
 }
 
+static bool has_field(const struct json_value *fields, const char *name)
+{
+    for (size_t i = 0; i < json_count(fields); i++) {
+        if (strcmp(json_get_text(json_at(fields, i), "field", ""), name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns only the settings that differ, so that an unchanged one needs no later format. */
+static struct meta_row changed_settings(
+    const struct meta_row *wanted, const struct json_value *fields)
+{
+    struct meta_row row = { .table = META_TABLE_INSTANCE };
+
+    for (const struct row_setting *at = row_settings_instance; at->field != NULL; at++) {
+        if (has_field(fields, at->field))
+            memcpy((uint8_t *)&row + at->member_position,
+                (const uint8_t *)wanted + at->member_position, at->member_bytes);
+    }
+    return row;
+}
+
 static void plan_instance(struct planning *planning)
 {
     const struct declare_row *wanted = &planning->file->instance;
-    const struct meta_row found = { .table = META_TABLE_INSTANCE,
-        .instance = planning->meta->instance };
-    struct meta_row row = wanted->row;
-    struct json_value *fields = differences(&found, &row, wanted->is_given, false);
+    struct meta_row found = row_settings_of_instance(&planning->meta->instance), row = wanted->row;
     uint32_t line = 0;
 
+    found.instance.broker_name = meta_instance_broker_name(&found.instance);
+    /* A file stays valid when its instance grows by itself. */
+    row.instance.shard_count = u32_max(row.instance.shard_count, found.instance.shard_count);
+    struct json_value *fields = differences(&found, &row, wanted->is_given, false);
     for (unsigned i = 0; i < ROW_SETTINGS_MAX; i++)
         line = wanted->is_given[i] ? wanted->setting_lines[i] : line;
-    check_format(planning, &row, line);
     if (json_count(fields) == 0) {
         planning->plan->unchanged_count += line != 0;
         json_release(fields);
         return;
     }
+    row = changed_settings(&row, fields);
+    check_format(planning, &row, line);
     check_levels(planning, wanted);
     row.instance.name = found.instance.name;
     (void)add_change(planning->plan, "update", &row, fields);
     struct declare_step *step =
-        add_step(planning->plan, DECLARE_UPDATE, META_INSTANCE_UPDATE, &row);
-    if (row.instance.spare_broker != META_SPARE_UNSET &&
-        row.instance.spare_broker != found.instance.spare_broker)
+        add_step(planning->plan, DECLARE_INSTANCE, META_INSTANCE_UPDATE, &row);
+    step->sets = (has_field(fields, "shards") ? META_SETS_SHARDS : 0) |
+                 (has_field(fields, "route") ? META_SETS_ROUTE : 0) |
+                 (has_field(fields, "autoCreateTopics") ? META_SETS_AUTO_CREATE : 0);
+    if (has_field(fields, "spareBroker"))
         step->note = "this changes the list of queues that classic producers see";
+    if (row.instance.retention_ms != 0)
+        planning->retention_ms = row.instance.retention_ms;
+    if (planning->retention_ms < found.instance.retention_ms) {
+        step->note = "its messages that are older than the new retention are removed";
+        step->keep_ms = planning->retention_ms;
+    }
 }
 
 /* A file that was cut off behind a heading must not delete everything. */
@@ -468,7 +517,7 @@ int declare_plan_begin(struct admin *admin, const struct admin_args *args)
 void declare_plan_make(const struct admin_meta *meta, struct declare_file *file, bool is_pruning,
     struct declare_plan *out)
 {
-    struct planning planning = { meta, file, out, is_pruning };
+    struct planning planning = { meta, file, out, is_pruning, meta->instance.retention_ms };
 
     ASSERT(file->error_count == 0);
     *out = (struct declare_plan){ .mem = file->mem, .changes = json_make_array() };
@@ -490,7 +539,7 @@ void declare_plan_free(struct declare_plan *plan)
 struct meta_command declare_plan_command(const struct declare_step *step)
 {
     return (struct meta_command){ .type = step->type,
-        .position = step->type == META_USER_ACCESS ? ACCESS_CHANGE_REPLACE : 0,
+        .position = step->type == META_USER_ACCESS ? ACCESS_CHANGE_REPLACE : step->sets,
         .epoch = step->seen_rules,
         .row = step->row };
 }

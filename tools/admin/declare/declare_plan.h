@@ -7,16 +7,28 @@
 
 /* A phase begins when the one before has ended. In this order no user can do more in between than
  * before or after: what goes away or gets narrower is dealt with before the rules change, and what
- * is new or wider comes when they are in force. Each user's rules change in one command. */
-enum declare_phase { DECLARE_DELETE, DECLARE_UPDATE, DECLARE_RULES, DECLARE_ADD, DECLARE_PHASES };
+ * is new or wider comes when they are in force. Each user's rules change in one command. The
+ * instance comes first, because topics depend on its retention. */
+enum declare_phase {
+    DECLARE_INSTANCE,
+    DECLARE_DELETE,
+    DECLARE_UPDATE,
+    DECLARE_RULES,
+    DECLARE_ADD,
+    DECLARE_PHASES
+};
 
 struct declare_step {
     enum declare_phase phase;
     enum meta_command_type type;
     struct meta_row row;
-    uint64_t seen_rules; /* of META_USER_ACCESS: the checksum of the rules that it replaces */
+    uint64_t seen_rules;   /* of META_USER_ACCESS: the checksum of the rules that it replaces */
+    uint64_t sets;         /* of META_INSTANCE_UPDATE: its META_SETS_* bits */
+    uint64_t keep_ms;      /* a shorter retention or lite TTL that it sets, or 0 */
+    struct topic_id topic; /* that it updates */
     size_t first_change, change_count;
-    const char *note; /* what the user should know about it; may be NULL */
+    const char *note;  /* what the user should know about it; may be NULL */
+    bool is_dependent; /* it is valid only after an earlier step, so a dry run cannot try it */
     bool is_done;
 };
 

@@ -6,6 +6,7 @@
 #include "tools/admin/admin_limit.h"
 #include "tools/admin/admin_progress.h"
 #include "tools/admin/admin_usable.h"
+#include "tools/admin/tenants/admin_instance.h"
 
 #define OPEN_MAX 32u
 
@@ -17,6 +18,7 @@ struct slot {
 struct running {
     struct admin_meta *meta;
     struct declare_failure *failure;
+    bool is_pruning; /* so a trial may hit a limit that the real run would not */
     struct slot slots[OPEN_MAX];
     uint32_t open_count;
     size_t done_count;
@@ -28,12 +30,19 @@ static void on_done(struct meta_client_call *call)
     struct declare_failure *failure = running->failure;
     struct slot *slot = CONTAINER_OF(call, struct slot, call);
     struct declare_step *step = slot->step;
+    bool is_trial = call->method == META_TRY;
+    bool is_good = call->status == STATUS_OK ||
+                   (call->status == STATUS_NOT_FOUND && step->phase == DECLARE_DELETE);
 
-    step->is_done = call->status == STATUS_OK ||
-                    (call->status == STATUS_NOT_FOUND && step->phase == DECLARE_DELETE);
-    running->done_count += step->is_done;
+    if (is_trial && status_class(call->status) == STATUS_CLASS_UNCERTAIN) /* It has no effect. */
+        call->status = STATUS_UNAVAILABLE;
+    is_good |=
+        is_trial && (call->status == STATUS_UNSUPPORTED ||
+                        (running->is_pruning && admin_code_of(call->status) == ADMIN_REFUSED));
+    step->is_done = is_good && !is_trial;
+    running->done_count += is_good;
     failure->uncertain_count += status_class(call->status) == STATUS_CLASS_UNCERTAIN;
-    if (!step->is_done && failure->step == NULL) {
+    if (!is_good && failure->step == NULL) {
         failure->step = step;
         failure->status = call->status;
         (void)text_copy(failure->text, sizeof(failure->text), call->answer.text);
@@ -45,7 +54,8 @@ static void on_done(struct meta_client_call *call)
 
 static void start(struct running *running, struct declare_step *step)
 {
-    struct admin *admin = running->meta->admin;
+    struct admin_meta *meta = running->meta;
+    struct admin *admin = meta->admin;
     struct slot *slot = running->slots;
 
     if (admin_limit_is_over(admin)) {
@@ -55,11 +65,22 @@ static void start(struct running *running, struct declare_step *step)
             BYTES_LITERAL("the time limit of --timeout is over"));
         return;
     }
+    if (admin->is_dry_run && step->is_dependent)
+        return;
+    if ((step->sets & META_SETS_SHARDS) != 0 && meta->instance.is_asleep) {
+        /* Only an instance that is awake grows. */
+        running->failure->status =
+            admin_instance_wake(meta, meta->instance.id, admin_deadline_ns(admin));
+        if (running->failure->status != STATUS_OK) {
+            running->failure->step = step;
+            return;
+        }
+    }
     ASSERT(running->open_count < OPEN_MAX);
     while (slot->step != NULL)
         slot++;
     slot->step = step;
-    slot->call = (struct meta_client_call){ .method = META_COMMAND,
+    slot->call = (struct meta_client_call){ .method = admin->is_dry_run ? META_TRY : META_COMMAND,
         .command = declare_plan_command(step),
         .deadline_ns = admin_limit_call_ns(admin, admin_deadline_ns(admin)),
         .done = on_done,
@@ -76,7 +97,9 @@ static void send_all(
 
     running->meta = meta;
     running->failure = out;
-    admin_progress_start(&progress, meta->admin, "applying", "changes");
+    running->is_pruning = plan->deleted_topic_count + plan->deleted_group_count > 0;
+    admin_progress_start(
+        &progress, meta->admin, meta->admin->is_dry_run ? "checking" : "applying", "changes");
     for (unsigned phase = 0; phase < DECLARE_PHASES; phase++) {
         for (size_t i = 0;
             running->open_count > 0 || (i < plan->step_count && out->step == NULL);) {
@@ -92,14 +115,34 @@ static void send_all(
     mem_free(meta->admin->mem, running);
 }
 
+bool declare_run_count(
+    struct admin *admin, const struct declare_plan *plan, struct admin_removal *sum)
+{
+    bool removes = false;
+
+    for (size_t i = 0; i < plan->step_count; i++) {
+        const struct declare_step *step = &plan->steps[i];
+
+        if (step->type == META_TOPIC_DELETE)
+            admin_removal_add_topic(admin, step->row.topic.id, 0, sum);
+        else if (step->type == META_GROUP_DELETE)
+            admin_removal_add_group(admin, step->row.group.id, sum);
+        else if (step->keep_ms != 0 && step->type == META_TOPIC_UPDATE)
+            admin_removal_add_topic(admin, step->topic, step->keep_ms, sum);
+        else if (step->keep_ms != 0)
+            admin_removal_add_instance(admin, step->keep_ms, sum);
+        removes |= step->keep_ms != 0 || step->phase == DECLARE_DELETE;
+    }
+    return removes;
+}
+
 struct json_value *declare_run(
     struct admin_meta *meta, struct declare_plan *plan, struct declare_failure *out)
 {
     struct json_value *result = json_make_object();
 
     *out = (struct declare_failure){ .status = STATUS_OK };
-    if (!meta->admin->is_dry_run)
-        send_all(meta, plan, out);
+    send_all(meta, plan, out);
     for (size_t i = 0; i < plan->step_count; i++) {
         const struct declare_step *step = &plan->steps[i];
 
@@ -123,7 +166,10 @@ static int report_failure(struct admin *admin, const struct declare_failure *fai
     (void)text_format(what, sizeof(what), "%s %.*s", meta_row_table_name(failure->step->row.table),
         ADMIN_TEXT(name));
     (void)admin_fail(admin, code, what,
-        "running the same command again is safe, and makes only the missing changes", "%s",
+        admin->is_dry_run
+            ? NULL
+            : "running the same command again is safe, and makes only the missing changes",
+        "%s",
         failure->text[0] != 0       ? failure->text
         : code == ADMIN_UNREACHABLE ? "the metadata service is not reachable"
                                     : status_text(failure->status));

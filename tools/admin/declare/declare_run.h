@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tools/admin/declare/declare_plan.h"
+#include "tools/admin/tenants/admin_removal.h"
 
 struct declare_failure {
     const struct declare_step *step; /* the first that failed; NULL if none did */
@@ -11,7 +12,10 @@ struct declare_failure {
     uint32_t uncertain_count;           /* steps that may have been carried out, or not */
 };
 
-/* Sets is_done of the steps. After a failure it begins no further one. A dry run sends nothing.
+/* Counts the messages that the plan would remove. Returns false if it has no such step. */
+bool declare_run_count(
+    struct admin *admin, const struct declare_plan *plan, struct admin_removal *sum);
+/* Sets is_done of the steps. After a failure it begins no further one. A dry run only tries them.
  * Returns what `tidectl apply -o json` prints, which the caller releases. */
 struct json_value *declare_run(
     struct admin_meta *meta, struct declare_plan *plan, struct declare_failure *out);

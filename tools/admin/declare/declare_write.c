@@ -15,10 +15,12 @@ static void put_settings(
         row_settings_write(setting, row, text);
         if (setting->none != NULL && strcmp(text, setting->none) == 0)
             continue;
-        if (text_parse_u64(bytes_from_text(text), &number) == STATUS_OK)
+        if (strcmp(setting->field, "brokerName") == 0)
+            json_put_text(object, setting->field, text);
+        else if (text_parse_u64(bytes_from_text(text), &number) == STATUS_OK)
             json_put_u64(object, setting->field, number);
-        else if (strcmp(text, "true") == 0)
-            json_put_bool(object, setting->field, true);
+        else if (strcmp(text, "true") == 0 || strcmp(text, "false") == 0)
+            json_put_bool(object, setting->field, text[0] == 't');
         else
             json_put_text(object, setting->field, text);
     }
@@ -41,16 +43,13 @@ static struct json_value *rows_json(
     return array;
 }
 
-/* The first setting, the spare broker, is left out, because it depends on the cluster. */
+/* A cluster of an earlier format has not decided on the spare broker. */
 static void put_instance(struct json_value *document, const struct meta_instance *instance)
 {
-    const struct meta_row row = { .table = META_TABLE_INSTANCE, .instance = *instance };
-
-    if (instance->delay_levels.size_bytes == 0 && instance->max_pull_messages == 0 &&
-        instance->open_routes != META_SWITCH_ON)
-        return;
+    const struct meta_row row = row_settings_of_instance(instance);
     struct json_value *object = json_make_object();
-    put_settings(object, &row, &row_settings_instance[1]);
+
+    put_settings(object, &row, &row_settings_instance[instance->spare_broker == META_SPARE_UNSET]);
     json_put(document, "instance", object);
 }
 
@@ -112,6 +111,6 @@ static int export_instance(
 }
 
 const struct admin_command declare_export = ADMIN_COMMAND("export", "", "",
-    "Print an instance's topics, groups and access rules as a file for apply",
+    "Print an instance's settings, topics, groups and access rules as a file for apply",
     "tidectl export --instance shop > shop.yaml", admin_kind_flags, 0, 0,
     .kind = &declare_plan_scope, .run = export_instance);

@@ -144,15 +144,15 @@ static int submit(struct admin *admin, const struct admin_args *args, const stru
 
     (void)text_format(what, sizeof(what), "user %s", args->words[0]);
     admin_acl_describe(admin, args, done);
-    if (admin->is_dry_run)
-        return admin_kind_dry_run(what, done, out);
     if (result != NULL) {
         command.position = ACCESS_CHANGE_REPLACE;
         command.epoch = checksum_xxh3(user->rules);
         command.row.user.rules = *result;
     }
-    admin_meta_command(admin->service, &command, admin_deadline_ns(admin), &answer);
+    admin_meta_change(admin->service, &command, admin_deadline_ns(admin), &answer);
     ADMIN_TRY(admin_meta_report(admin, answer.status, what, answer.text));
+    if (admin->is_dry_run)
+        return admin_kind_dry_run(what, done, out);
     struct json_value *object = *out = json_make_object();
     json_put_bytes(object, "user", user->access_key);
     json_put_bool(object, "restricted", answer.row.user.is_restricted);
@@ -172,7 +172,10 @@ static int grant(struct admin *admin, const struct admin_args *args, struct json
     ADMIN_TRY(submit(admin, args, &row.user, &rules, NULL, out));
     if (admin_args_has(args, "from") && !rules.has_networks)
         admin_advise(admin, "note: with --from none, the rule holds for clients at every address");
-    if (!admin_args_has(args, "deny") && !row.user.is_restricted)
+    if (!admin_args_has(args, "deny") && row.user.role != ACCESS_ROLE_NONE)
+        admin_advise(admin, "note: allow rules have no effect while user %s has the role %s",
+            args->words[0], access_role_name((enum access_role)row.user.role));
+    else if (!admin_args_has(args, "deny") && !row.user.is_restricted)
         admin_advise(admin,
             "note: with its first allow rule, user %s becomes restricted and has only the "
             "rights that its rules give. It loses %s on all other topics and groups. A "
@@ -249,7 +252,7 @@ static void list_user(struct admin *admin, const struct meta_user *user, struct 
         has_allow_rule |= !rule.is_deny;
         json_append(array, rule_json(user, &rule));
     }
-    if (user->is_restricted && !has_allow_rule)
+    if (user->is_restricted && !has_allow_rule && user->role == ACCESS_ROLE_NONE)
         admin_note(admin,
             "note: user %.*s is restricted and has no allow rule, so it has no rights",
             ADMIN_TEXT(user->access_key));
@@ -278,7 +281,7 @@ static const struct admin_flag grant_flags[] = {
     ADMIN_FLAG(
         TEXT, "group", "PATTERN", "a group's name, or a prefix that ends in *", .is_http = true),
     ADMIN_FLAG(TEXT, "actions", "LIST", "any of " ADMIN_ACL_ACTION_WORDS ", or all",
-        .choices = "pub|sub|get|create|update|delete|all", .is_http = true),
+        .choices = "pub|sub|get|create|update|delete|all", .has_others = true, .is_http = true),
     ADMIN_FLAG(BOOL, "deny", "", "forbid the actions, whatever other rules allow", .is_http = true),
     ADMIN_FLAG(TEXT, "from", "CIDR,...", "apply the rule only to clients in these networks",
         .is_http = true),
@@ -292,7 +295,7 @@ static const struct admin_flag revoke_flags[] = {
     ADMIN_FLAG(
         TEXT, "group", "PATTERN", "the group pattern, exactly as it was granted", .is_http = true),
     ADMIN_FLAG(TEXT, "actions", "LIST", "remove only these actions (default: all)",
-        .choices = "pub|sub|get|create|update|delete|all", .is_http = true),
+        .choices = "pub|sub|get|create|update|delete|all", .has_others = true, .is_http = true),
     ADMIN_FLAG(BOOL, "deny", "", "remove only deny rules, and keep allow rules", .is_http = true),
     ADMIN_FLAG(BOOL, "allow", "", "never remove deny rules, even if no allow rule matches",
         .is_http = true),

@@ -1,7 +1,9 @@
 /* See admin_group.h. */
 #include "tools/admin/tenants/admin_group.h"
 
+#include "base/text.h"
 #include "tools/admin/tenants/admin_group_query.h"
+#include "tools/admin/tenants/admin_removal.h"
 #include "tools/admin/tenants/list_figures.h"
 #include "tools/admin/tenants/row_settings.h"
 
@@ -164,12 +166,19 @@ static int unsubscribe(struct admin *admin, const struct admin_args *args,
 static int remove_one(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct meta_command command = { .type = META_GROUP_DELETE };
+    struct admin_removal sum = { 0 };
+    char things[NAME_BYTES_MAX + 32];
 
     ADMIN_TRY(admin_kind_check_standby(admin, args, &groups));
     ADMIN_TRY(admin_kind_find(admin, args, &command.row));
     if (admin_args_has(args, "topic"))
         return unsubscribe(admin, args, &command.row, out);
-    return admin_kind_change(admin->service, &groups, &command, args->words[0], "deleted", out);
+    if (admin->is_dry_run)
+        admin_removal_add_group(admin, command.row.group.id, &sum);
+    ADMIN_TRY(admin_kind_change(admin->service, &groups, &command, args->words[0], "deleted", out));
+    (void)text_format(things, sizeof(things), "dead letters of group %s", args->words[0]);
+    admin_removal_put_deletion(admin, &sum, things, *out);
+    return ADMIN_DONE;
 }
 
 static int pause_or_resume(
@@ -222,7 +231,7 @@ static const struct admin_flag show_flags[] = {
 static const struct admin_flag reset_flags[] = {
     ADMIN_FLAG(TEXT, "to", "WHERE",
         "new position: earliest, latest, or a time such as 2026-12-18T12:00:00Z or -15m",
-        .choices = "earliest|latest", .is_http = true),
+        .choices = "earliest|latest", .has_others = true, .is_http = true),
     ADMIN_FLAG(TEXT, "topic", "NAME",
         "reset only this topic (default: all topics that the group has read)", .is_http = true),
     ADMIN_FLAG_INSTANCE,

@@ -1,7 +1,10 @@
 /* See admin_instance.h. */
 #include "tools/admin/tenants/admin_instance.h"
 
+#include "net/proto/space.h"
+
 #define WAKE_AGAIN_MS 20u
+#define STORED_NS     1500000000u /* storage nodes report each second */
 
 static bool has_open_segment(const struct admin_view *view, const struct meta_shard *shard)
 {
@@ -41,4 +44,23 @@ enum status admin_instance_wake(
         TRY(admin_meta_view(meta, deadline_ns));
     }
     return STATUS_OK;
+}
+
+struct admin_instance_stored admin_instance_ask_stored(
+    struct admin_meta *meta, struct instance_id instance)
+{
+    uint64_t until_ns =
+        u64_min(admin_deadline_ns(meta->admin), env_now_ns(meta->admin->env) + STORED_NS);
+    struct admin_instance_stored stored = { 0 };
+    struct admin_answer answer;
+
+    if (admin_view_format(&meta->view) < SPACE_FORMAT)
+        return stored;
+    admin_meta_call_id(meta, META_STORED, instance.value, until_ns, &answer);
+    struct reader in = { answer.result };
+    stored.is_known = reader_u64_le(&in, &stored.bytes) == STATUS_OK &&
+                      reader_u64_le(&in, &stored.limit_bytes) == STATUS_OK;
+    if (reader_u64_le(&in, &stored.deleted_bytes) != STATUS_OK)
+        stored.deleted_bytes = 0; /* a leader of an earlier version */
+    return stored;
 }

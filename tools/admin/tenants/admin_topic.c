@@ -6,6 +6,7 @@
 #include "net/proto/layout.h"
 #include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_usable.h"
+#include "tools/admin/tenants/admin_removal.h"
 #include "tools/admin/tenants/client_survey.h"
 #include "tools/admin/tenants/list_figures.h"
 #include "tools/admin/tenants/row_settings.h"
@@ -138,6 +139,29 @@ static int refuse_empty_update(struct admin *admin)
         admin, ADMIN_USAGE, "topic update", hint, "give at least one setting to change");
 }
 
+/* `stored` is the topic before the update, and `wanted` the command's row. */
+static void put_shrinking(struct admin *admin, const struct meta_topic *stored,
+    const struct meta_topic *wanted, struct json_value *result)
+{
+    uint64_t before_ms = admin->service->instance.retention_ms;
+    struct admin_removal sum = { 0 };
+
+    if (stored->retention_ms != 0)
+        before_ms = u64_min(before_ms, stored->retention_ms);
+    if (wanted->retention_ms != 0 && wanted->retention_ms < before_ms) {
+        if (admin->is_dry_run)
+            admin_removal_add_topic(admin, stored->id, wanted->retention_ms, &sum);
+        admin_removal_put_shrinking(
+            admin, &sum, "retention", before_ms, wanted->retention_ms, result);
+    } else if (wanted->lite_ttl_ms != 0 &&
+               wanted->lite_ttl_ms <
+                   (stored->lite_ttl_ms != 0 ? stored->lite_ttl_ms : META_LITE_TTL_NONE)) {
+        sum.is_partial = true; /* The shards do not tell which lite topics are idle. */
+        admin_removal_put_shrinking(
+            admin, &sum, "lite TTL", stored->lite_ttl_ms, wanted->lite_ttl_ms, result);
+    }
+}
+
 static int update(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct meta_command command = { .type = META_TOPIC_UPDATE,
@@ -146,11 +170,18 @@ static int update(struct admin *admin, const struct admin_args *args, struct jso
     if (!row_settings_has_any(admin, args))
         return refuse_empty_update(admin);
     ADMIN_TRY(row_settings_read_flags(admin, row_settings_topic, args, &command));
-    return change(admin, args, &command, "updated", out);
+    ADMIN_TRY(admin_kind_begin(admin, args, &topics));
+    const struct meta_row *row = admin_view_find(
+        &admin->service->view, META_TABLE_TOPIC, admin->service->instance.id, args->words[0]);
+    const struct meta_topic wanted = command.row.topic, stored = row != NULL ? row->topic : wanted;
+    ADMIN_TRY(change(admin, args, &command, "updated", out));
+    put_shrinking(admin, &stored, &wanted, *out);
+    return ADMIN_DONE;
 }
 
 static const struct admin_flag delete_flags[] = {
     ADMIN_FLAG_IF_STANDBY,
+    ADMIN_FLAG_IF_EMPTY,
     ADMIN_FLAG(NUMBER, "id", "ID", "refuse unless the topic has this id"),
     ADMIN_FLAG_INSTANCE,
     { 0 },
@@ -160,17 +191,28 @@ static int remove_one(struct admin *admin, const struct admin_args *args, struct
 {
     const struct topic_id id = { admin_args_number(args, "id", 0) };
     struct meta_command command = { .type = META_TOPIC_DELETE, .row.topic.id = id };
+    struct admin_removal sum = { 0 };
+    char what[NAME_BYTES_MAX + 32];
 
     ADMIN_TRY(admin_kind_check_standby(admin, args, &topics));
     ADMIN_TRY(admin_kind_begin(admin, args, &topics));
     const struct meta_row *row = admin_view_find(
         &admin->service->view, META_TABLE_TOPIC, admin->service->instance.id, args->words[0]);
 
-    /* The service compares the id too, but not in a dry run or before format 17. */
+    /* The service compares the id too, but not before format 17. */
     if (admin_args_has(args, "id") && row != NULL && row->topic.id.value != id.value)
         return admin_fail(admin, ADMIN_CONFLICT, "topic delete", NULL,
             "topic %s has another id, so it was not deleted", args->words[0]);
-    return change(admin, args, &command, "deleted", out);
+    if (row != NULL && (admin->is_dry_run || admin_args_has(args, "if-empty")))
+        admin_removal_add_topic(admin, row->topic.id, 0, &sum);
+    (void)text_format(what, sizeof(what), "topic %s", args->words[0]);
+    if (admin_args_has(args, "if-empty"))
+        ADMIN_TRY(admin_removal_check_none(admin, &sum, what));
+    ADMIN_TRY(change(admin, args, &command, "deleted", out));
+    (void)text_format(what, sizeof(what), "messages of topic %s", args->words[0]);
+    if (admin->is_dry_run || !admin_args_has(args, "if-empty"))
+        admin_removal_put_deletion(admin, &sum, what, *out);
+    return ADMIN_DONE;
 }
 
 /* `figures` may be NULL. */

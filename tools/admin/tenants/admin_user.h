@@ -7,15 +7,20 @@
 extern const struct admin_kind admin_user_kind;
 /* These ignore --secret-file and --save, which name files. tidectl adds them with the two functions
  * below. */
-extern const struct admin_command admin_user_create, admin_user_list, admin_user_update,
-    admin_user_rotate, admin_user_delete;
+extern const struct admin_command admin_user_create, admin_user_list, admin_user_show,
+    admin_user_update, admin_user_rotate, admin_user_delete;
 
 struct admin_user_change {
     struct meta_command command;
     struct networks networks; /* the command borrows them */
     char what[NAME_BYTES_MAX + 16];
+    bool ends_old_secret; /* which an earlier rotation has kept */
 };
 
+#define ADMIN_USER_SECRET_BYTES_MIN 8u
+
+/* Returns true if a user may have this secret key. */
+bool admin_user_is_secret(struct bytes text);
 /* Checks the arguments of the running command, and changes nothing yet. */
 int admin_user_prepare(
     struct admin *admin, const struct admin_args *args, struct admin_user_change *out);

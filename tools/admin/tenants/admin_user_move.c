@@ -110,7 +110,7 @@ int admin_user_move_run(
     json_put(result, "users", users);
     json_put_bool(result, "dryRun", admin->is_dry_run);
     json_put_text(result, "outcome", move->user_count == 0 ? "unchanged" : "moved");
-    if (!admin->is_dry_run && move->user_count > 0)
+    if (move->user_count > 0)
         code = admin_meta_submit(meta, &move->command, admin_deadline_ns(admin), WHAT);
     if (code == ADMIN_DONE)
         *out = result;

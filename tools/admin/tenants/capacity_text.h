@@ -6,15 +6,16 @@
 
 #define CAPACITY_TEXT_FLAGS                                                                        \
     ADMIN_FLAG(TEXT, "mode", "MODE", "quota mode: unlimited, cumulative, reserved or dedicated",   \
-        .choices = "unlimited|cumulative|reserved|dedicated"),                                     \
+        .choices = "unlimited|cumulative|reserved|dedicated", .is_http = true),                    \
         ADMIN_FLAG(TEXT, "policy", "POLICY",                                                       \
             "scaling speed: instant (seconds) or standard (minutes)",                              \
-            .choices = "instant|standard"),                                                        \
-        ADMIN_FLAG(                                                                                \
-            NUMBER, "reserved", "TPS", "reserved TPS, for the modes reserved and dedicated"),      \
-        ADMIN_FLAG(TEXT, "ratio", "R", "fraction of the threshold for sends, 0.05 to 0.95"),       \
-        ADMIN_FLAG(                                                                                \
-            NUMBER, "max-tps", "N", "upper bound on the threshold, in TPS; 0 means no bound")
+            .choices = "instant|standard", .is_http = true),                                       \
+        ADMIN_FLAG(NUMBER, "reserved", "TPS",                                                      \
+            "reserved TPS, for the modes reserved and dedicated", .is_http = true),                \
+        ADMIN_FLAG(TEXT, "ratio", "R", "fraction of the threshold for sends, 0.05 to 0.95",        \
+            .is_http = true),                                                                      \
+        ADMIN_FLAG(NUMBER, "max-tps", "N",                                                         \
+            "upper bound on the threshold, in TPS; 0 means no bound", .is_http = true)
 
 /* What CAPACITY_TEXT_FLAGS ask for; a field whose flag is not given is 0. `no_bound` stands for
  * --max-tps 0. */

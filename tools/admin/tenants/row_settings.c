@@ -2,11 +2,14 @@
 #include "tools/admin/tenants/row_settings.h"
 
 #include <inttypes.h>
+#include <strings.h>
 
 #include "base/assert.h"
 #include "base/config/config.h"
 #include "base/text.h"
+#include "meta/state/rules/name_rule.h"
 #include "net/proto/access_tenant.h"
+#include "net/proto/space.h"
 #include "tools/admin/tenants/capacity_text.h"
 
 static_assert(CONFIG_NUMBER_BYTES <= ROW_SETTINGS_TEXT_BYTES, "a duration fits");
@@ -111,7 +114,7 @@ static bool read_queues(const char *text, void *member)
 {
     struct meta_topic *topic = (struct meta_topic *)member;
 
-    if (strcmp(text, "auto") != 0)
+    if (strcasecmp(text, "auto") != 0)
         return read_number(text, &topic->queue_count) && topic->queue_count > 0;
     topic->growth = META_GROWTH_AUTO;
     return true;
@@ -155,7 +158,7 @@ static bool read_write_queues(const char *text, void *member)
     uint32_t *count = &((struct meta_topic *)member)->write_queue_count;
 
     *count = ROW_SETTINGS_ALL_QUEUES;
-    return strcmp(text, "all") == 0 ||
+    return strcasecmp(text, "all") == 0 ||
            (read_number(text, count) && *count >= 1 && *count <= QUEUES_MAX);
 }
 
@@ -214,7 +217,7 @@ static bool read_retry(const char *text, void *member)
         group->retry = META_RETRY_LADDER;
     else if (strcmp(text, "exponential") == 0)
         group->retry = META_RETRY_EXPONENTIAL;
-    else if (strncmp(text, "fixed:", 6) == 0 &&
+    else if (strncasecmp(text, "fixed:", 6) == 0 &&
              config_parse_duration_ms(text + 6, &group->retry_fixed_ms) == STATUS_OK)
         group->retry = META_RETRY_FIXED;
     else
@@ -267,7 +270,7 @@ static bool read_levels(const char *text, void *member)
     char why[DELAY_LEVELS_WHY_BYTES];
     struct delay_levels levels;
 
-    *list = bytes_from_text(strcmp(text, "default") == 0 ? DELAY_LEVELS_DEFAULT : text);
+    *list = bytes_from_text(strcasecmp(text, "default") == 0 ? DELAY_LEVELS_DEFAULT : text);
     return list->size_bytes <= NAME_BYTES_MAX && delay_levels_parse(*list, &levels, why);
 }
 
@@ -282,16 +285,104 @@ static void write_levels(const void *member, char *out)
 
 static bool read_pull(const char *text, void *member)
 {
-    uint32_t *count = &((struct meta_instance *)member)->max_pull_messages;
+    uint32_t *count = (uint32_t *)member;
 
     return read_number(text, count) && *count >= 1 && *count <= PULL_MESSAGES_MAX;
 }
 
 static void write_pull(const void *member, char *out)
 {
-    uint32_t count = meta_instance_pull_messages((const struct meta_instance *)member);
+    uint32_t count =
+        *(const uint32_t *)member != 0 ? *(const uint32_t *)member : PULL_MESSAGES_DEFAULT;
 
     write_number(&count, out);
+}
+
+static const char *const route_names[] = {
+    [META_ROUTE_DIRECT] = "direct", [META_ROUTE_ACCESS_POINT] = "access-point"
+};
+static const char *const mode_names[] = { [CAPACITY_UNLIMITED] = "unlimited",
+    [CAPACITY_CUMULATIVE] = "cumulative",
+    [CAPACITY_RESERVED] = "reserved",
+    [CAPACITY_DEDICATED] = "dedicated" };
+static const char *const policy_names[] = {
+    [CAPACITY_INSTANT] = "instant", [CAPACITY_STANDARD] = "standard"
+};
+
+struct meta_row row_settings_of_instance(const struct meta_instance *instance)
+{
+    struct meta_row row = { .table = META_TABLE_INSTANCE, .instance = *instance };
+
+    row.instance.capacity.mode = (uint8_t)capacity_mode(&instance->capacity);
+    row.instance.capacity.policy = (uint8_t)capacity_policy(&instance->capacity);
+    row.instance.capacity.ratio = capacity_ratio(&instance->capacity);
+    if (instance->max_delay_ms == 0)
+        row.instance.max_delay_ms = INSTANCE_DELAY_MS_DEFAULT;
+    return row;
+}
+
+static bool read_time_limit(const char *text, void *member)
+{
+    return read_duration(text, member) && *(uint64_t *)member > 0;
+}
+
+static bool read_count(const char *text, void *member)
+{
+    return read_number(text, member) && *(uint32_t *)member > 0 &&
+           *(uint32_t *)member <= CAPACITY_TPS_MAX;
+}
+
+static bool read_bound(const char *text, void *member)
+{
+    return strcmp(text, "same") != 0 && read_ceiling(text, member);
+}
+
+static void write_bound(const void *member, char *out)
+{
+    uint32_t bound = *(const uint32_t *)member == CAPACITY_TPS_NONE ? 0 : *(const uint32_t *)member;
+
+    write_number(&bound, out);
+}
+
+static bool read_storage(const char *text, void *member)
+{
+    uint64_t *size_bytes = (uint64_t *)member;
+
+    if (config_parse_size(text, size_bytes) != STATUS_OK)
+        return false;
+    *size_bytes = *size_bytes == 0 ? SPACE_LIMIT_DEFAULT : *size_bytes;
+    return true;
+}
+
+static void write_storage(const void *member, char *out)
+{
+    uint64_t size_bytes = *(const uint64_t *)member;
+
+    if (size_bytes == 0 || size_bytes == SPACE_LIMIT_DEFAULT)
+        write_word("0", out);
+    else
+        config_format_size(size_bytes, out);
+}
+
+static bool read_ratio(const char *text, void *member)
+{
+    return capacity_text_parse_ratio(text, (uint32_t *)member) == STATUS_OK;
+}
+
+static void write_ratio(const void *member, char *out)
+{
+    (void)text_format(out, ROW_SETTINGS_TEXT_BYTES, "%g", *(const uint32_t *)member / 1000.0);
+}
+
+static bool read_name(const char *text, void *member)
+{
+    *(struct bytes *)member = bytes_from_text(text);
+    return name_rule_broker(*(struct bytes *)member) == NULL;
+}
+
+static void write_name(const void *member, char *out)
+{
+    (void)text_copy(out, ROW_SETTINGS_TEXT_BYTES, *(const struct bytes *)member);
 }
 
 /* ---- the tables ------------------------------------------------------------------------------ */
@@ -338,9 +429,35 @@ const struct row_setting row_settings_instance[] = {
         .write = write_levels, .none = DELAY_LEVELS_DEFAULT,
         .hint = "use default, or up to 64 delays in s, m, h or d, such as 1s,30s,5m,2h,1d; the "
                 "list has at most 255 characters" },
-    { "max-pull-messages", "maxPullMessages", MEMBER(instance), .read = read_pull,
+    { "max-pull-messages", "maxPullMessages", MEMBER(instance.max_pull_messages), .read = read_pull,
         .write = write_pull, .none = "32", .hint = "use a number from 1 to 1024" },
     { "open-routes", "openRoutes", MEMBER(instance.open_routes), SWITCH, .none = "false" },
+    { NULL, "mode", MEMBER(instance.capacity.mode), WORDS(mode_names),
+        .hint = "use unlimited, cumulative, reserved or dedicated" },
+    { NULL, "policy", MEMBER(instance.capacity.policy), WORDS(policy_names), .none = "instant",
+        .hint = "use instant or standard" },
+    { NULL, "reserved", MEMBER(instance.capacity.reserved), .read = read_count,
+        .write = write_number, .none = "0",
+        .hint = "use 1 TPS or more; the modes unlimited and cumulative have no reservation" },
+    { NULL, "ratio", MEMBER(instance.capacity.ratio), .read = read_ratio, .write = write_ratio,
+        .none = "0.5", .hint = "use a number from 0.05 to 0.95" },
+    { NULL, "maxTps", MEMBER(instance.capacity.max_tps), .read = read_bound, .write = write_bound,
+        .none = "0", .hint = "use a whole number of TPS, or 0 for no bound" },
+    { NULL, "shards", MEMBER(instance.shard_count), .read = read_count, .write = write_number,
+        .hint = "use a number of 1 or more" },
+    { NULL, "route", MEMBER(instance.route), WORDS(route_names), .none = "direct",
+        .hint = "use direct or access-point" },
+    { NULL, "retention", MEMBER(instance.retention_ms), .read = read_time_limit,
+        .write = write_duration, .hint = "use a duration such as 72h" },
+    { NULL, "maxStorage", MEMBER(instance.max_storage_bytes), .read = read_storage,
+        .write = write_storage, .none = "0", .hint = "use a size such as 500GiB, or 0 for the default" },
+    { NULL, "maxDelay", MEMBER(instance.max_delay_ms), .read = read_time_limit,
+        .write = write_duration, .none = "40d", .hint = "use a duration such as 7d" },
+    { NULL, "brokerName", MEMBER(instance.broker_name), .read = read_name, .write = write_name,
+        .none = "", .hint = "use 1 to 64 letters, digits, - and _" },
+    { NULL, "autoCreateTopics", MEMBER(instance.auto_create_topics), WORDS(bool_names),
+        .none = "false", .hint = "use true or false" },
+    { NULL, "autoQueues", MEMBER(instance.auto_queues), SWITCH, .none = "false" },
     { 0 },
 };
 

@@ -14,7 +14,7 @@
 #include "tools/admin/admin_command.h"
 
 #define ROW_SETTINGS_TEXT_BYTES DELAY_LEVELS_TEXT_BYTES
-#define ROW_SETTINGS_MAX        9 /* of one kind of row */
+#define ROW_SETTINGS_MAX        17 /* of one kind of row */
 
 /* Nodes read a stored 15 minutes as the default of an earlier version, and renew for three hours.
  * So a group that asks for 15 minutes stores one millisecond more. */
@@ -42,9 +42,10 @@ struct row_setting {
 extern const struct admin_flag row_settings_topic_create_flags[], row_settings_topic_update_flags[],
     row_settings_group_flags[]; /* `group update` has the flags and the help of `group create` */
 extern const struct row_setting row_settings_topic[], row_settings_group[];
-/* Only an instance's settings for classic clients. The row borrows the text of its delay levels,
- * and has 0 for a setting that was not read. */
+/* All settings that an instance can change. The row borrows its texts, and has 0 for a setting that
+ * was not read. Before a stored instance is written, pass it through row_settings_of_instance(). */
 extern const struct row_setting row_settings_instance[];
+struct meta_row row_settings_of_instance(const struct meta_instance *instance);
 
 /* A topic or a group as `create` makes it without flags. A topic has 0 queues, which the metadata
  * service replaces with its setting default-queues. */

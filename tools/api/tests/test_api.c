@@ -82,16 +82,6 @@ Test(api, names_are_arguments_and_parameters_are_flags)
     cr_assert_str_eq(input.args.words[0], "--tls|%");
 }
 
-static const struct admin_flag *flag_of(const struct api_route *route, const char *name)
-{
-    for (const struct admin_flag *at = route->command->flags; at != NULL && at->name != NULL;
-        at++) {
-        if (strcmp(at->name, name) == 0)
-            return at;
-    }
-    return NULL;
-}
-
 Test(api, every_flag_of_a_route_exists_and_names_no_file)
 {
     for (const struct api_route *route = api_route_table; route->method != NULL; route++) {
@@ -100,17 +90,22 @@ Test(api, every_flag_of_a_route_exists_and_names_no_file)
 
         api_route_parameters(route, &parameters);
         cr_assert_not_null(route->command->run, "%s", route->id);
-        cr_assert(has_instance || route->right == API_RIGHT_OPERATOR, "%s", route->id);
-        cr_assert(!has_instance || flag_of(route, "instance") != NULL, "%s", route->id);
+        cr_assert(has_instance || route->right == API_RIGHT_OPERATOR ||
+                      route->right == API_RIGHT_ADMINISTRATOR,
+            "%s", route->id);
+        cr_assert(!has_instance || api_route_flag_of(route, "instance") != NULL ||
+                      strcmp(route->command->noun, "instance") == 0,
+            "%s", route->id);
         for (const struct api_parameter *at = parameters.all; at->name[0] != 0; at++) {
             char name[API_NAME_BYTES];
 
             if ((at->traits & (API_OWN | API_WORD)) != 0 || strcmp(at->name, "dryRun") == 0)
                 continue;
             api_route_flag(at->name, name);
-            const struct admin_flag *flag = flag_of(route, name);
+            const struct admin_flag *flag = api_route_flag_of(route, at->name);
             cr_assert_not_null(flag, "%s: --%s", route->id, name);
-            cr_assert_eq(flag->kind == ADMIN_FLAG_BOOL, (at->traits & API_BOOL) != 0, "%s", name);
+            cr_assert_eq(flag->kind == ADMIN_FLAG_BOOL || strcmp(flag->value, "BOOL") == 0,
+                (at->traits & API_BOOL) != 0, "%s", name);
             cr_assert(!strstr(flag->value, "FILE") && !strstr(flag->value, "PATH") &&
                           !strstr(flag->value, "DIR") && strcmp(name, "instance") != 0,
                 "%s: --%s", route->id, name);
@@ -183,7 +178,8 @@ Test(api, every_route_of_users_lists_its_fields)
                      &answer, error),
         STATUS_OK);
     for (const struct api_route *route = api_route_table; route->method != NULL; route++) {
-        if (route->right == API_RIGHT_OPERATOR || route->schema == NULL)
+        if (route->right == API_RIGHT_OPERATOR || route->right == API_RIGHT_ADMINISTRATOR ||
+            route->schema == NULL)
             continue;
         struct json_value *kept =
             api_view_of(&call, route->view != NULL ? route->view : route->schema, answer);

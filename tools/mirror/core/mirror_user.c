@@ -21,7 +21,8 @@ static bool has_same_rights(const struct meta_user *a, const struct meta_user *b
 {
     return bytes_equal(a->networks, b->networks) && bytes_equal(a->rules, b->rules) &&
            a->enabled == b->enabled && a->is_admin == b->is_admin &&
-           a->is_restricted == b->is_restricted;
+           a->is_restricted == b->is_restricted && a->role == b->role &&
+           a->old_until_ms == b->old_until_ms;
 }
 
 /* `base` is the version that was copied last, or zero if it is not known. */

@@ -23,7 +23,7 @@ static int forget(struct admin *admin, const struct admin_args *args, struct jso
     mirror_gaps_deinit(&gaps);
     if (!is_read)
         return mirror_problem_fail(admin, &problem, "mirror forget");
-    if (count > 0 && !admin->is_dry_run)
+    if (count > 0)
         ADMIN_TRY(admin_meta_submit(meta, &command, admin_deadline_ns(admin), "mirror forget"));
     *out = json_make_object();
     json_put_bytes(*out, "instance", meta->instance.name);

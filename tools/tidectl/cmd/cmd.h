@@ -10,7 +10,7 @@ extern const struct tool_command tool_cmd_bill[], tool_cmd_cluster[], tool_cmd_c
     tool_cmd_shard[], tool_cmd_storage[], tool_cmd_bucket[], tool_cmd_topic[], tool_cmd_user[],
     tool_cmd_whatif[];
 extern const struct tool_command tool_cmd_apply[], tool_cmd_export[];
-extern const struct tool_command tool_cmd_acl[], tool_cmd_operator[];
+extern const struct tool_command tool_cmd_acl[], tool_cmd_operator[], tool_cmd_api_key[];
 extern const struct tool_command tool_cmd_audit[], tool_cmd_mirror[], tool_cmd_upgrade[];
 extern const struct tool_command tool_cmd_completion[], tool_cmd_context[];
 
@@ -21,6 +21,9 @@ int cmd_upgrade(struct admin *admin, const struct admin_args *args);
 
 /* After a topic of meta->instance was deleted: prints a note if that instance is full. */
 void cmd_instance_say_after_deletion(struct admin_meta *meta);
+/* Asks before auto queues are turned on, if that is a risk for some topics. */
+int cmd_instance_confirm_growth(
+    struct admin *admin, const struct admin_args *args, const char *instance);
 
 extern const struct admin_flag cmd_meta_recover_flags[];
 int cmd_meta_recover(struct admin *admin, const struct admin_args *args);

@@ -188,16 +188,15 @@ static int set_mark(
     ADMIN_TRY(admin_meta_begin(admin, &meta));
     ADMIN_TRY(find(&meta.view, name, &node));
     (void)text_format(what, sizeof(what), "node %s", name);
-    if (admin->is_dry_run)
-        return tool_print_dry_run(admin, what, done);
     command.row = (struct meta_row){ .table = META_TABLE_NODE,
         .node = {
             .uuid = node.uuid, .role = node.role, .name = node.name, .mark = (uint8_t)mark } };
     unsigned before_count = holding_of(&meta.view, node.uuid).held_count;
     uint64_t asked_ms = env_now_ms(admin->env);
-    admin_meta_command(&meta, &command, deadline_ns, &answer);
-    if (answer.status != STATUS_OK)
-        return admin_meta_report(admin, answer.status, what, answer.text);
+    admin_meta_change(&meta, &command, deadline_ns, &answer);
+    ADMIN_TRY(admin_meta_report(admin, answer.status, what, answer.text));
+    if (admin->is_dry_run)
+        return tool_print_dry_run(admin, what, done);
     if (answer.row.table == META_TABLE_NODE)
         node = answer.row.node;
     if (mark == META_MARK_DRAIN)

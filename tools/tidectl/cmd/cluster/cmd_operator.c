@@ -112,19 +112,19 @@ static int revoke_one(struct admin *admin, const struct admin_args *args)
     ADMIN_TRY(fetch(meta, &in));
     ADMIN_TRY(find(admin, in, args->words[0], &entry));
     (void)text_format(what, sizeof(what), "operator %s", args->words[0]);
-    if (admin->is_dry_run)
-        return tool_print_dry_run(
-            admin, what, is_self(meta, entry.uuid) ? "revoked: that is you" : "revoked");
     memcpy(payload, entry.uuid.bytes, sizeof(struct uuid));
     payload[sizeof(struct uuid)] = admin_args_has(args, "yes");
     const struct meta_command command = { .type = META_OPERATOR_REVOKE,
         .payload = bytes_make(payload, sizeof(payload)) };
-    admin_meta_command(meta, &command, admin_deadline_ns(admin), &answer);
+    admin_meta_change(meta, &command, admin_deadline_ns(admin), &answer);
     if (answer.status == STATUS_UNAUTHENTICATED && is_self(meta, entry.uuid))
         answer =
             (struct admin_answer){ .status = STATUS_OK }; /* it took effect before its answer */
     if (answer.status != STATUS_OK)
         return admin_meta_report(admin, answer.status, what, answer.text);
+    if (admin->is_dry_run)
+        return tool_print_dry_run(
+            admin, what, is_self(meta, entry.uuid) ? "revoked: that is you" : "revoked");
     if (is_self(meta, entry.uuid))
         tool_say("note: you revoked your own certificate, so this context no longer works. Another "
                  "operator can create a token for `tidectl login`");

@@ -88,8 +88,7 @@ static int remove_one(struct admin *admin, const struct admin_args *args)
         strcmp(admin_storage_state(&node, holding), "drained") != 0)
         return tool_fail(ADMIN_CONFLICT, what, "run `tidectl storage drain` first",
             "the node is running and is not drained");
-    if (!admin->is_dry_run)
-        admin_meta_command(meta, &command, admin_deadline_ns(admin), &answer);
+    admin_meta_change(meta, &command, admin_deadline_ns(admin), &answer);
     if (answer.status != STATUS_OK)
         return admin_meta_report(admin, answer.status, what, answer.text);
     admin_storage_note_lost(

@@ -374,9 +374,7 @@ int cmd_storage_rebalance(struct admin *admin, const struct admin_args *args)
 
     if (admin->is_dry_run)
         outcome = is_on ? "would be on" : "would be off";
-    else
-        ADMIN_TRY(
-            admin_meta_submit(admin->service, &command, admin_deadline_ns(admin), progress.what));
+    ADMIN_TRY(admin_meta_submit(admin->service, &command, admin_deadline_ns(admin), progress.what));
     if (waits)
         ADMIN_TRY(wait_even(&progress));
     struct json_value *object = json_make_object();

@@ -150,10 +150,8 @@ static int revoke_one(struct admin *admin, const struct admin_args *args)
             "the argument is neither a token nor a token id");
     (void)text_format(id, sizeof(id), "%016llx", (unsigned long long)command.position);
     ADMIN_TRY(admin_meta_open(admin, &meta));
-    if (admin->is_dry_run)
-        return outcome_print(admin, "id", id, "would be revoked");
     ADMIN_TRY(admin_meta_submit(&meta, &command, admin_deadline_ns(admin), "token revoke"));
-    return outcome_print(admin, "id", id, "revoked");
+    return outcome_print(admin, "id", id, admin->is_dry_run ? "would be revoked" : "revoked");
 }
 
 static const struct admin_flag create_flags[] = {

@@ -1,4 +1,4 @@
-/* tidectl apply: makes an instance's topics, groups and access rules match a file. It reads and
+/* tidectl apply: makes an instance's settings, topics, groups and rules match a file. It reads and
  * checks the whole file, prints the difference, and only then changes something. */
 #include <errno.h>
 #include <inttypes.h>
@@ -8,6 +8,7 @@
 #include "tools/admin/declare/declare_run.h"
 #include "tools/admin/declare/yaml_tree.h"
 #include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/tenants/removal.h"
 #include "tools/tidectl/tool_print.h"
 
 /* ---- the file -------------------------------------------------------------------------------- */
@@ -110,8 +111,6 @@ static int confirm_deletions(const struct admin_args *args, const struct declare
 {
     char what[160], loss[192], question[192];
 
-    if (plan->deleted_topic_count + plan->deleted_group_count + plan->deleted_rule_count == 0)
-        return ADMIN_DONE;
     (void)text_format(what, sizeof(what),
         "%u topic(s) with their messages, %u group(s) with their offsets, and %u rule(s)",
         plan->deleted_topic_count, plan->deleted_group_count, plan->deleted_rule_count);
@@ -120,15 +119,43 @@ static int confirm_deletions(const struct admin_args *args, const struct declare
     return tool_confirm(args, "apply", "--dry-run shows the changes", loss, question);
 }
 
+/* Deletions always need a confirmation. A shorter retention needs one only at a terminal. */
+static int confirm(struct admin *admin, const struct admin_args *args,
+    const struct declare_plan *plan, const struct admin_removal *sum)
+{
+    if (plan->step_count > 0 && plan->steps[0].type == META_INSTANCE_UPDATE &&
+        plan->steps[0].row.instance.auto_queues == META_SWITCH_ON)
+        ADMIN_TRY(
+            cmd_instance_confirm_growth(admin, args, admin_args_text(args, "instance", "default")));
+    if (admin->is_dry_run)
+        return ADMIN_DONE;
+    if (plan->deleted_topic_count + plan->deleted_group_count + plan->deleted_rule_count > 0)
+        return confirm_deletions(args, plan);
+    return sum->count > 0 || sum->is_partial ? tool_confirm(args, "apply", NULL, "", "Continue")
+                                             : ADMIN_DONE;
+}
+
 static int carry_out(struct admin *admin, const struct admin_args *args, struct declare_plan *plan)
 {
     struct declare_failure failure;
+    struct admin_removal sum = { 0 };
+    char count[ADMIN_REMOVAL_TEXT_BYTES];
 
     print_difference(plan);
-    if (!admin->is_dry_run)
-        ADMIN_TRY(confirm_deletions(args, plan));
+    bool is_counted =
+        (admin->is_dry_run || removal_can_ask(admin, args)) && declare_run_count(admin, plan, &sum);
+    if (is_counted)
+        tool_say("warning: this permanently removes %s messages", admin_removal_text(&sum, count));
+    ADMIN_TRY(confirm(admin, args, plan, &sum));
     struct json_value *result = declare_run(admin->service, plan, &failure);
-    (void)tool_print_result(admin, args, ADMIN_DONE, result, print_outcome);
+    if (is_counted && admin->is_dry_run) {
+        json_put_u64(result, "removes", sum.count);
+        json_put_bool(result, "removesComplete", !sum.is_partial);
+    }
+    if (admin->is_dry_run && failure.step != NULL)
+        json_release(result);
+    else
+        (void)tool_print_result(admin, args, ADMIN_DONE, result, print_outcome);
     return declare_run_conclude(admin->service, plan, &failure);
 }
 
@@ -167,7 +194,7 @@ static const struct admin_flag flags[] = {
 
 const struct tool_command tool_cmd_apply[] = {
     TOOL_COMMAND(apply, "apply", "", "-f FILE [--prune]",
-        "Make an instance's topics, groups and access rules match a file",
+        "Make an instance's settings, topics, groups and access rules match a file",
         "tidectl apply -f shop.yaml --dry-run", flags, 0, 0),
     { 0 },
 };

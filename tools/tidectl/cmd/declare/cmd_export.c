@@ -34,7 +34,9 @@ static void print_list(const struct json_value *object, const char *key, const c
 
 static void print_instance_field(const char *key, const char *text, UNUSED void *context)
 {
-    printf("  %s: %s\n", key, text);
+    const char *quote = strcmp(key, "brokerName") == 0 ? "\"" : "";
+
+    printf("  %s: %s%s%s\n", key, quote, text, quote);
 }
 
 static void print_yaml(UNUSED struct admin *admin, UNUSED const struct admin_args *args,

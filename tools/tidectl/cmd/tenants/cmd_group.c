@@ -8,6 +8,7 @@
 #include "tools/admin/tenants/admin_group.h"
 #include "tools/admin/tenants/row_settings.h"
 #include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/tenants/removal.h"
 
 #define CELL_BYTES 200u
 #define AGE_BYTES  32u
@@ -390,6 +391,11 @@ static void print_deleted(
             json_get_u64(object, "lag", 0));
 }
 
+static int remove_one(struct admin *admin, const struct admin_args *args)
+{
+    return removal_run(admin, args, print_deleted);
+}
+
 const struct tool_command tool_cmd_group[] = {
     { &admin_group_create, .print = tool_print_outcome },
     { &admin_group_list, .print = print_list },
@@ -398,6 +404,6 @@ const struct tool_command tool_cmd_group[] = {
     { &admin_group_update, .print = tool_print_outcome },
     { &admin_group_pause, .print = tool_print_outcome },
     { &admin_group_resume, .print = tool_print_outcome },
-    { &admin_group_delete, .print = print_deleted },
+    { &admin_group_delete, .run = remove_one },
     { 0 },
 };

@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/config/config.h"
 #include "base/text.h"
 #include "tools/tidectl/tool_print.h"
 
@@ -68,18 +67,4 @@ int cmd_purge_run(struct admin *admin, const struct admin_args *args)
         ADMIN_TRY(confirm(admin, &confirmed, before));
     int code = admin_command_run(admin, admin->command, &confirmed, &result);
     return tool_print_result(admin, args, code, result, print_purge);
-}
-
-void cmd_purge_say_retention(const struct admin *admin, uint64_t before_ms, uint64_t wanted_ms)
-{
-    char before[CONFIG_NUMBER_BYTES], wanted[CONFIG_NUMBER_BYTES];
-
-    if (wanted_ms == 0 || wanted_ms >= before_ms)
-        return;
-    config_format_duration_ms(before_ms, before);
-    config_format_duration_ms(wanted_ms, wanted);
-    (void)fflush(stdout);
-    tool_say("warning: the retention %s from %s to %s, which removes older messages permanently%s",
-        admin->is_dry_run ? "would shrink" : "shrinks", before, wanted,
-        admin->is_dry_run ? "" : ". If that is a mistake, raise it again at once");
 }

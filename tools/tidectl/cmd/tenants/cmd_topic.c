@@ -9,6 +9,7 @@
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
 #include "tools/tidectl/cmd/tenants/cmd_purge.h"
+#include "tools/tidectl/cmd/tenants/removal.h"
 #include "tools/tidectl/tool_print.h"
 
 #define SETTINGS_COLUMNS                                                                           \
@@ -150,31 +151,12 @@ static void print_topic(
 
 static int update(struct admin *admin, const struct admin_args *args)
 {
-    uint64_t wanted_ms = admin_args_number(args, "retention", 0), before_ms = 0;
-    struct json_value *result;
-
-    if (wanted_ms != 0) {
-        ADMIN_TRY(admin_kind_begin(admin, args, admin_topic_show.kind));
-        const struct admin_meta *meta = admin->service;
-        const struct meta_row *row =
-            admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, args->words[0]);
-
-        before_ms = meta->instance.retention_ms;
-        if (row != NULL && row->topic.retention_ms != 0)
-            before_ms = u64_min(before_ms, row->topic.retention_ms);
-    }
-    int code = admin_command_run(admin, admin->command, args, &result);
-    ADMIN_TRY(tool_print_result(admin, args, code, result, tool_print_outcome));
-    cmd_purge_say_retention(admin, before_ms, wanted_ms);
-    return ADMIN_DONE;
+    return removal_run(admin, args, tool_print_outcome);
 }
 
 static int remove_one(struct admin *admin, const struct admin_args *args)
 {
-    struct json_value *result;
-    int code = admin_command_run(admin, admin->command, args, &result);
-
-    ADMIN_TRY(tool_print_result(admin, args, code, result, tool_print_outcome));
+    ADMIN_TRY(removal_run(admin, args, tool_print_outcome));
     cmd_instance_say_after_deletion(admin->service);
     return ADMIN_DONE;
 }

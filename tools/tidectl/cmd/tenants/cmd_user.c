@@ -12,7 +12,6 @@
 #include "tools/tidectl/tool_print.h"
 
 #define EXPLANATION_BYTES 1536
-#define SECRET_BYTES_MIN  8u
 
 /* Shows an array of texts with commas between them. */
 static void list_cell(struct tool_table *table, const struct json_value *row, const char *key)
@@ -43,8 +42,33 @@ static const struct tool_column columns[] = {
     { "ADMIN", "admin", yes_cell },
     { "RESTRICTED", "restricted", yes_cell },
     { "FROM", "from", list_cell },
+    { "ROLE", "role", NULL },
     { 0 },
 };
+
+static void print_user(
+    struct admin *admin, UNUSED const struct admin_args *args, const struct json_value *user)
+{
+    const char *rotated = json_get_text(user, "rotated", NULL);
+    const char *until = json_get_text(user, "oldSecretUntil", NULL);
+    char now[TEXT_TIME_BYTES];
+
+    tool_print_table(admin, columns, user);
+    if (rotated == NULL)
+        return;
+    printf("secret key: rotated at %s\n", rotated);
+    if (until == NULL)
+        return;
+    text_time(env_wall_ms(admin->env), now);
+    if (strcmp(until, now) > 0)
+        printf("old secret key: accepted until %s", until);
+    else
+        printf("old secret key: no longer accepted");
+    if (json_get_text(user, "oldSecretLastUsed", NULL) != NULL)
+        printf(", last used at %s\n", json_get_text(user, "oldSecretLastUsed", ""));
+    else
+        printf(", not used since the rotation\n");
+}
 
 /* For --save, before there is a secret that could be lost. An enum admin_code. */
 static int save_check(const struct admin_meta *meta, struct bytes *endpoint)
@@ -102,17 +126,14 @@ static int secret_load(struct admin *admin, const char *path, char *out)
 
     while (secret.size_bytes > 0 && secret.base[secret.size_bytes - 1] == '\n')
         secret = text_trim(bytes_make(secret.base, secret.size_bytes - 1));
-    for (size_t i = 0; i < secret.size_bytes; i++)
-        is_good = is_good && secret.base[i] >= ' ' && secret.base[i] <= '~';
-    is_good = is_good && secret.size_bytes >= SECRET_BYTES_MIN &&
-              text_copy(out, NAME_BYTES_MAX + 1, secret);
+    is_good = admin_user_is_secret(secret) && text_copy(out, NAME_BYTES_MAX + 1, secret);
     mem_free(admin->mem, decoded);
     mem_free(admin->mem, text);
     if (is_good)
         return ADMIN_DONE;
     return tool_fail(ADMIN_USAGE, "--secret-file", "the file must contain only the secret key",
-        "%s is not one line of %u to %d printable ASCII characters", path, SECRET_BYTES_MIN,
-        NAME_BYTES_MAX);
+        "%s is not one line of %u to %d printable ASCII characters", path,
+        ADMIN_USER_SECRET_BYTES_MIN, NAME_BYTES_MAX);
 }
 
 static void print_secret(
@@ -125,6 +146,11 @@ static void print_secret(
         printf("access key  %s\n", args->words[0]);
     if (secret != NULL)
         printf("secret key  %s   (shown only now)\n", secret);
+    if (json_get_text(result, "oldSecretUntil", NULL) != NULL)
+        printf("the old secret key is accepted until %s\n",
+            json_get_text(result, "oldSecretUntil", ""));
+    if (json_get_text(result, "warning", NULL) != NULL)
+        admin_advise(admin, "warning: %s", json_get_text(result, "warning", ""));
 }
 
 static bool is_in_client_file(const struct admin *admin, const struct admin_args *args)
@@ -221,6 +247,7 @@ static const struct admin_flag move_flags[] = {
 const struct tool_command tool_cmd_user[] = {
     { &admin_user_create, .run = set_secret },
     { &admin_user_list, .columns = columns },
+    { &admin_user_show, .print = print_user },
     { &admin_user_update, .print = tool_print_outcome },
     { &admin_user_rotate, .run = set_secret },
     { &admin_user_delete, .run = remove_one },
@@ -311,10 +338,12 @@ static int check(struct admin *admin, const struct admin_args *args)
 
     ADMIN_TRY(read_question(args, &question));
     ADMIN_TRY(admin_kind_find(admin, args, &row));
-    const struct access_policy policy = { row.user.rules, row.user.is_restricted,
-        row.user.is_admin };
+    const struct access_policy policy = ACCESS_POLICY_OF(&row.user);
     bool is_allowed = access_policy_allows(&policy, question);
-    if (is_allowed)
+    if (is_allowed && policy.role != ACCESS_ROLE_NONE)
+        (void)text_format(reason, sizeof(reason), "the user has the role %s",
+            access_role_name((enum access_role)policy.role));
+    else if (is_allowed)
         explain_allowed(policy.rules, &question, reason);
     else
         access_policy_explain(&policy, question, args->words[0],
