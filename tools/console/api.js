@@ -40,7 +40,31 @@ export class ApiError extends Error {
 
 export const explain = (error) => [error.message, error.hint].filter(Boolean).map((text) => sentence(String(text))).join(' ');
 export const isLoggedIn = () => token !== null;
-export const logOut = () => setToken(null);
+
+// The browser forgets the token even if the node cannot end it, because the next visitor must not find it.
+export async function logOut() {
+  const { error } = await settled(request('POST', 'logout', {}));
+  setToken(null);
+  if (error && error.status !== 401) throw error;
+}
+
+// A login proxy, such as oauth2-proxy, needs its cookie, and adds the person's token to each request. Without a proxy the requests
+// carry no credentials of the browser, because it would otherwise answer each 401 with its own password dialog.
+let hasProxy = false;
+export const isBehindProxy = () => hasProxy;
+export const leaveProxy = () => location.assign(`/oauth2/sign_out?${queryOf({ rd: location.pathname })}`);
+
+// A metadata node never redirects, and each of its refusals has an `error`.
+const isProxyRefusal = async (response) => response.type === 'opaqueredirect'
+  || ([401, 403].includes(response.status) && !(await response.clone().json().catch(() => null))?.error);
+
+// Returns null if the proxy wants a new login. A request that the proxy has refused did not reach the node, so it is safe to repeat.
+async function send(url, options) {
+  const hasCookie = hasProxy, response = await fetch(url, { ...options, credentials: hasCookie ? 'same-origin' : 'omit', redirect: 'manual', cache: 'no-store' });
+  if (!await isProxyRefusal(response)) return response;
+  hasProxy = true;
+  return hasCookie ? null : send(url, options);
+}
 
 export async function logIn(key, secret) {
   const authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${key}:${secret}`)))}`;
@@ -53,20 +77,21 @@ export const queryOf = (values) => Object.entries(values).filter(([, value]) => 
   .map(([name, value]) => path`${name}=${value}`).join('&');
 
 async function request(method, where, { query = {}, body, signal, timeoutMs = REQUEST_MS, onCost, as = 'json', authorization }) {
-  const search = queryOf(query), headers = {}, limit = AbortSignal.timeout(timeoutMs);
+  const search = queryOf(query), headers = { Accept: 'application/json, */*' }, limit = AbortSignal.timeout(timeoutMs);
   const sentToken = authorization ? null : token;
   if (authorization || sentToken) headers.Authorization = authorization ?? `Bearer ${sentToken}`;
   if (method !== 'GET') headers['X-TideMQ-Request'] = '1';
   if (body) headers['Content-Type'] = 'application/json';
   let response, content;
   try {
-    response = await fetch(`api/v1/${where}${search && '?'}${search}`, {
-      method, headers, body: JSON.stringify(body), credentials: 'omit', cache: 'no-store', signal: signal ? AbortSignal.any([signal, limit]) : limit,
+    response = await send(`api/v1/${where}${search && '?'}${search}`, {
+      method, headers, body: JSON.stringify(body), signal: signal ? AbortSignal.any([signal, limit]) : limit,
     });
-    content = await (response.ok ? response[as]() : response.json().catch(() => ({ error: `HTTP ${response.status}` })));
+    content = response && await (response.ok ? response[as]() : response.json().catch(() => ({ error: `HTTP ${response.status}` })));
   } catch {
     throw new ApiError(0, t('This metadata node does not answer.'), method !== 'GET' && !authorization && t('The change may have been made. Check before you repeat it.'));
   }
+  if (!response) throw new ApiError(401, t('Your login has ended, so nothing was done.'));
   onCost?.(Number(response.headers.get('X-TideMQ-Cost-Ms')) || 0);
   if (response.status === 401 && sentToken) {
     if (sentToken === token) { // otherwise the answer is older than the current login

@@ -7,11 +7,11 @@
 //   inputs             optional: the parameters of the address that load() depends on
 //   waitMs(costMs)     optional: the time until the next load, or Infinity
 //   blank              optional: the data to render until the first load ends
-import { explain, get, logIn, settled } from './api.js';
+import { explain, get, isBehindProxy, leaveProxy, logIn, logOut, settled } from './api.js';
 import { dropUnusedCharts } from './charts.js';
 import { closeForms, hideForms, showForms } from './dialog.js';
 import { patch } from './dom.js';
-import { frame, loginForm } from './frame.js';
+import { frame, loginForm, proxyLogin } from './frame.js';
 import * as audit from './pages/audit.js';
 import * as bills from './pages/bills.js';
 import * as capacity from './pages/capacity.js';
@@ -43,6 +43,7 @@ const REFRESH_MS = 5000, COST_FACTOR = 500, CLUSTER_REQUEST_MS = 5000;
 let loginError = null; // a string while the login form is shown
 let lastUser; // the open forms belong to this login
 let clusterError = null;
+let askedInstance, sessionInstance; // A person's role depends on the instance, so the session is asked for one.
 let shown = {}; // { identity, page, data, loadedMs, dueMs, isLoading, aborter }
 let clusterRound = 0, clusterTimer = 0, pageTimer = 0;
 
@@ -53,7 +54,7 @@ function draw() {
   root.lang = choices.language;
   root.dataset.theme = choices.theme;
   document.title = [...(loginError === null && page ? [view.name || page.title(), view.instance] : []), 'TideMQ'].filter(Boolean).join(' · ');
-  patch(document.getElementById('console'), loginError !== null ? loginForm(loginError, submitLogin)
+  patch(document.getElementById('console'), loginError !== null ? (isBehindProxy() ? proxyLogin(loginError) : loginForm(loginError, submitLogin))
     : frame({ page, content: data !== undefined && page.render(data), instance: instanceShown(), clusterError, loadedMs, isLoading }));
   dropUnusedCharts();
 }
@@ -91,7 +92,9 @@ function route() {
     history.replaceState(null, '', address(view.page, view.name, view.params));
   }
   const page = PAGES.get(view.page)?.[view.name ? 1 : 0];
-  const canLoad = Boolean(page && view.session && (instanceShown() || page === nodes));
+  const hasRole = !view.session?.isPerson || sessionInstance === view.instance;
+  if (!hasRole && askedInstance !== view.instance) loadCluster();
+  const canLoad = Boolean(page && view.session && hasRole && (instanceShown() || page === nodes));
   const place = JSON.stringify([view.instance, view.page, view.name]);
   const identity = JSON.stringify([place, canLoad, view.session?.user, instanceShown()?.created, page?.inputs?.map((name) => view.params[name])]);
   if (identity === shown.identity) return draw();
@@ -110,24 +113,27 @@ function route() {
 
 // What the frame shows on every page. The metadata node answers these requests from its own memory.
 async function loadCluster() {
-  const mine = ++clusterRound, ask = (where) => settled(get(where, {}, { timeoutMs: CLUSTER_REQUEST_MS }));
+  const mine = ++clusterRound, instance = askedInstance = view.instance;
+  const ask = (where, query) => settled(get(where, query, { timeoutMs: CLUSTER_REQUEST_MS }));
   clearTimeout(clusterTimer);
-  const [session, cluster, instances] = await Promise.all(['session', 'cluster', 'instances'].map(ask));
+  const [session, cluster, instances] = await Promise.all([ask('session', { instance }), ask('cluster'), ask('instances')]);
   if (mine !== clusterRound) return;
   clusterError = session.error ?? instances.error ?? cluster.error ?? null;
+  if (isBehindProxy() && [401, 403].includes(session.error?.status)) return askForLogin(explain(session.error));
   if (clusterError?.status === 401) return askForLogin(loginError ?? '');
   loginError = null;
   if (clusterError) {
     view.health = null; // old findings may be over, and there may be new ones
   } else {
     Object.assign(view, { session: session.data, cluster: cluster.data, instances: instances.data });
+    sessionInstance = instance;
     if (view.session.user === lastUser) showForms();
     else closeForms();
     lastUser = view.session.user;
   }
   route();
   // The health check waits for nodes that hang, and the page must not wait with it.
-  const health = clusterError ? null : await ask('health');
+  const health = clusterError ? null : await ask('health', { instance });
   if (mine !== clusterRound) return;
   // The overview shows the findings in place of the frame, so it must not wait for its own turn when they change.
   const summary = JSON.stringify([health?.data?.status, health?.data?.findings.length]);
@@ -154,6 +160,16 @@ async function submitLogin(key, secret) {
   else loadCluster();
 }
 
+// The reload drops everything that the page has read.
+async function endLogin() {
+  if (view.session?.isPerson) return leaveProxy();
+  const { error } = await settled(logOut());
+  if (!error) return location.reload();
+  closeForms();
+  askForLogin(`${t('This browser has forgotten the login, but the cluster could not end it.')} ${explain(error)}`);
+}
+
+addEventListener('log-out', endLogin);
 addEventListener('login-expired', () => askForLogin(t('Your login has expired, or its secret key has changed. Log in again.')));
 addEventListener('login-changed', loadCluster);
 addEventListener('hashchange', route);

@@ -1,10 +1,10 @@
 // What surrounds every page: the menu, the choice of the instance, the state of the cluster, and the login form.
-import { explain, isLoggedIn, logOut } from './api.js';
+import { explain, isLoggedIn, leaveProxy } from './api.js';
 import { field } from './dialog.js';
 import { h } from './dom.js';
 import { findingList } from './findings.js';
 import { clock, count, sentence } from './format.js';
-import { button, empty, heading, link, severityWord } from './parts.js';
+import { badge, button, empty, heading, link, readOnlyReason, roleWord, severityWord } from './parts.js';
 import { address, go, redraw, reload, view } from './router.js';
 import { choices, choose, t } from './texts.js';
 
@@ -41,10 +41,14 @@ export function loginForm(error, logIn) {
   return h('form#login.card', { onsubmit }, brand(), h('h1', null, t('Log in')),
     field({ name: 'key', id: 'key', label: t('Access key'), autocomplete: 'username', required: true, autofocus: true }),
     field({ name: 'secret', id: 'secret', label: t('Secret key'), type: 'password', autocomplete: 'current-password', required: true }),
-    h('p.quiet', null, t('An operator logs in as @operator, with the password of the console.')),
+    h('p.quiet', null, t('An operator logs in as @operator, with the password of the console.'), ' ', t('For an API key, give @key as the access key.')),
     h('p#login-error.bad', { role: 'alert' }, error && sentence(error)),
     h('button.primary', null, t('Log in')), switches());
 }
+
+// Behind a login proxy only the identity provider can log a person in. The proxy leads there once its own session has ended.
+export const proxyLogin = (error) => h('div#login.card', null, brand(), h('h1', null, t('Log in')), h('p#login-error.bad', { role: 'alert' }, error),
+  h('button.primary', { type: 'button', onclick: leaveProxy }, t('Log in again')), switches());
 
 // Gives the word for the state, its colour, and a sentence if one is needed. It is green only if the checks found nothing.
 function stateOf(instance, clusterError) {
@@ -76,11 +80,12 @@ function topBar(state, kind, loadedMs, isLoading) {
     view.instances?.length > 0 && h('label.instance', null, h('span.quiet', null, t('Instance')),
       h('select#instance', { value: view.instance, onchange: ({ target }) => go(address(section, '', {}, target.value)) },
         view.instances.map(({ instance, state: its }) => h('option', { value: instance }, its === 'asleep' ? t('{instance} (asleep)', { instance }) : instance)))),
-    view.session && !view.session.mayChange && button(t('Read-only'), null, { kind: 'small', refusal: view.session.why ?? t('This console is read-only.') }),
+    view.session && !view.session.mayChange && button(t('Read-only'), null, { kind: 'small', refusal: readOnlyReason() }),
     h('span#live.pill', { class: kind }, state),
     h('button#refresh.small', { type: 'button', onclick: reload, 'aria-busy': String(Boolean(isLoading)), title: t('Refresh') },
       t('Refresh'), loadedMs && h('span.quiet.minor', null, clock(loadedMs / 1000))),
-    isLoggedIn() && h('button#logout.small', { type: 'button', onclick: () => { logOut(); location.reload(); }, title: view.session?.user }, t('Log out')));
+    view.session?.isPerson && h('span#who.quiet', null, view.session.user.replace(/^@?sso:/, ''), ' ', view.session.role && badge(roleWord(view.session.role))),
+    (isLoggedIn() || view.session?.isPerson) && h('button#logout.small', { type: 'button', onclick: () => dispatchEvent(new Event('log-out')), title: view.session?.user }, t('Log out')));
 }
 
 // Says why a page has no content.

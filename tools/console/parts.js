@@ -89,11 +89,15 @@ export function button(title, run, { kind, refusal, label } = {}) {
   return h('button', { type: 'button', class: kind, 'aria-disabled': Boolean(refusal) && 'true', 'aria-label': label, title: refusal, onclick }, title);
 }
 
+export const readOnlyReason = () => (view.session.role === 'viewer' ? t('You have the role viewer, which may not change anything.')
+  : view.session.why ?? t('This console is read-only.'));
+
 // Why this visitor may not make a change, or undefined. `subject.may` lists a user's rights on a topic or a group.
 export function refusalOf(right, subject) {
-  if (!view.session.mayChange) return view.session.why ?? t('This console is read-only.');
+  if (!view.session.mayChange) return readOnlyReason();
   if (subject?.may && !subject.may.includes(right)) return t('Your access rules lack the right "{right}" for this. Ask the operator for it.', { right });
   return undefined;
 }
 
+export const roleWord = (role) => wordOf({ viewer: t('viewer'), owner: t('owner'), operator: t('operator'), administrator: t('administrator') }, role);
 export const severityWord = (severity) => wordOf({ critical: t('critical'), warning: t('warning'), info: t('info') }, severity);
