@@ -10,7 +10,7 @@
 #define STEPS              (1u << METRIC_STEPS_LOG)
 #define NS_PER_SECOND      1000000000u
 #define METRICS_LIMIT      4096
-#define FAMILIES_MAX       32
+#define FAMILIES_MAX       64
 #define LINE_BYTES_MAX     1024
 #define RENDER_BYTES_FIRST 4096
 

@@ -2,6 +2,7 @@
  * drained, or is one too many, says so with its exit code. */
 #include "base/env_uv/env_uv_cpu.h"
 #include "compute/compute_node.h"
+#include "compute/gateway/grpc/grpc_settings.h"
 #include "compute/membership.h"
 #include "net/program/program.h"
 
@@ -80,6 +81,12 @@ int main(int argc, char **argv)
     const struct tls_context_options of_port = { .is_public_port = true, .wants_h2 = true };
 
     program_parse(program, &compute_config_table, &self.config, argc, argv);
+    if (config->client_metrics_collector[0] != 0 &&
+        !grpc_settings_is_collector(config->client_metrics_collector))
+        program_die(program,
+            "--client-metrics-collector must be a HOST:PORT that clients can reach, such as "
+            "otel.example.com:4317, not %s",
+            config->client_metrics_collector);
     if (config->tls[0] == 0)
         program_die(program, "--tls DIR is needed: node.pem, node.key, ca.pem, public.pem, "
                              "public.key; or --data DIR with --join and --token");

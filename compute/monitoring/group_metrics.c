@@ -186,7 +186,9 @@ static uint64_t figure_of(const struct group_row *row, enum group_figure figure)
         [FIGURE_INFLIGHT] = row->sum.inflight,
         [FIGURE_READY] = row->sum.ready,
         [FIGURE_LAG_MS] = row->sum.lag_ms,
-        [FIGURE_READY_MS] = row->sum.ready_ms };
+        [FIGURE_READY_MS] = row->sum.ready_ms,
+        [FIGURE_LAG_MS_APACHE] = row->sum.lag_ms,
+        [FIGURE_READY_MS_APACHE] = row->sum.ready_ms };
 
     if (figure == FIGURE_UNHANDLED)
         return row->sum.ready;

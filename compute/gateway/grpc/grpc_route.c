@@ -31,6 +31,7 @@
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "compute/gateway/grpc/grpc_route_go.h"
+#include "compute/gateway/grpc/grpc_settings.h"
 #include "compute/membership.h"
 #include "compute/reach.h"
 #include "compute/router/forward.h"
@@ -72,15 +73,6 @@ struct route {
 };
 
 /* ---- endpoints ------------------------------------------------------------------------------- */
-
-static Apache__Rocketmq__V2__AddressScheme route_scheme(const char *host)
-{
-    if (strchr(host, ':') != NULL)
-        return PB_ENUM(ADDRESS_SCHEME__IPv6);
-    return host[0] != 0 && host[strspn(host, "0123456789.")] == 0
-               ? PB_ENUM(ADDRESS_SCHEME__IPv4)
-               : PB_ENUM(ADDRESS_SCHEME__DOMAIN_NAME);
-}
 
 const char *grpc_route_live(struct grpc_op *op, struct uuid uuid, uint64_t incarnation)
 {
@@ -164,7 +156,7 @@ static bool route_endpoint_fill(const struct grpc_op *op, struct route_endpoint 
     to->address.port = port;
     to->list[0] = &to->address;
     to->endpoints = (PB(Endpoints))PB_INIT(ENDPOINTS);
-    to->endpoints.scheme = route_scheme(to->host);
+    to->endpoints.scheme = (Apache__Rocketmq__V2__AddressScheme)grpc_settings_scheme(to->host);
     to->endpoints.n_addresses = 1;
     to->endpoints.addresses = to->list;
     to->told = &to->endpoints;

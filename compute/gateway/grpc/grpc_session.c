@@ -237,6 +237,15 @@ static bool telemetry_keep_answer(struct telemetry *telemetry, const PB(Telemetr
     return is_new;
 }
 
+/* Adds the server's values to a client's settings. Returns false if there is no memory. */
+static bool telemetry_merge(
+    struct grpc_op *op, PB(Settings) * settings, const struct view_group *group, bool has_quota)
+{
+    return grpc_settings_merge(settings, &op->base.sdk, group, has_quota, &op->base.arena) &&
+           grpc_settings_name_collector(
+               settings, op->base.broker->config->client_metrics_collector, &op->base.arena);
+}
+
 /* The last answer has the client's own settings too, so it is merged with the group again. */
 static void telemetry_update(struct telemetry *telemetry, const struct view_group *group)
 {
@@ -251,7 +260,7 @@ static void telemetry_update(struct telemetry *telemetry, const struct view_grou
             bytes_make(telemetry->answer, telemetry->answer_bytes), &unpacked) != STATUS_OK)
         return;
     PB(TelemetryCommand) *command = (PB(TelemetryCommand) *)unpacked;
-    if (grpc_settings_merge(command->settings, &op->base.sdk, group, false, &op->base.arena) &&
+    if (telemetry_merge(op, command->settings, group, false) &&
         telemetry_keep_answer(telemetry, command) && grpc_call_is_writable(op->call))
         grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
 }
@@ -359,9 +368,8 @@ static void telemetry_accept(struct telemetry *telemetry, const struct view_grou
         tenant_refuse_session(&op->base);
         return;
     }
-    if (!grpc_settings_merge(telemetry->command->settings, &op->base.sdk, group,
-            instance != NULL && capacity_mode(&instance->capacity) != CAPACITY_UNLIMITED,
-            &op->base.arena)) {
+    if (!telemetry_merge(op, telemetry->command->settings, group,
+            instance != NULL && capacity_mode(&instance->capacity) != CAPACITY_UNLIMITED)) {
         request_refuse_with(&op->base, CODE_TOO_MANY_REQUESTS, "out of memory for these settings");
         return;
     }

@@ -6,11 +6,13 @@
 
 #include <apache/rocketmq/v2/service.pb-c.h>
 
+#include "base/text.h"
 #include "compute/broker/consume/consume.h"
 #include "net/proto/lite.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "compute/shard/core/ops/retry.h"
 #include "net/proto/group_defaults.h"
+#include "net/proto/networks.h"
 
 #define PRODUCER_ATTEMPTS 3
 #define PRODUCER_WAIT_MS  10
@@ -147,7 +149,7 @@ bool grpc_settings_merge(PB(Settings) * settings, const struct sdk *sdk,
     if (metric == NULL)
         return false;
     *metric = (PB(Metric))PB_INIT(METRIC);
-    settings->metric = metric; /* off */
+    settings->metric = metric; /* off, until grpc_settings_name_collector() */
     if (settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION))
         return settings_merge_subscription(settings, sdk, group == NULL ? &fresh : group, arena);
     settings->publishing->max_body_size = BODY_BYTES_MAX;
@@ -159,6 +161,65 @@ bool grpc_settings_merge(PB(Settings) * settings, const struct sdk *sdk,
     return settings->backoff_policy != NULL &&
            settings_exponential(settings->backoff_policy, arena,
                has_quota ? THROTTLED_WAIT_MS : PRODUCER_WAIT_MS, 1000);
+}
+
+unsigned grpc_settings_scheme(const char *host)
+{
+    if (strchr(host, ':') != NULL)
+        return PB_ENUM(ADDRESS_SCHEME__IPv6);
+    return host[0] != 0 && host[strspn(host, "0123456789.")] == 0
+               ? PB_ENUM(ADDRESS_SCHEME__IPv4)
+               : PB_ENUM(ADDRESS_SCHEME__DOMAIN_NAME);
+}
+
+static bool collector_parse(const char *text, struct env_address *out)
+{
+    uint8_t ip[16];
+
+    if (text_parse_address(bytes_from_text(text), out->host, sizeof(out->host), &out->port) !=
+            STATUS_OK ||
+        out->port == 0)
+        return false;
+    if (grpc_settings_scheme(out->host) == PB_ENUM(ADDRESS_SCHEME__DOMAIN_NAME))
+        return true;
+    /* A collector's own configuration has a wildcard address, which is easily copied. */
+    return networks_parse_address(bytes_from_text(out->host), ip) == STATUS_OK &&
+           out->host[strspn(out->host, "0.:")] != 0;
+}
+
+bool grpc_settings_is_collector(const char *address)
+{
+    struct env_address parsed;
+
+    return collector_parse(address, &parsed);
+}
+
+bool grpc_settings_name_collector(PB(Settings) * settings, const char *address, struct arena *arena)
+{
+    struct collector {
+        struct env_address parsed;
+        PB(Endpoints) endpoints;
+        PB(Address) address;
+        PB(Address) * list[1];
+    };
+    struct env_address parsed = { 0 };
+
+    if (!collector_parse(address, &parsed))
+        return true;
+    struct collector *collector = (struct collector *)arena_alloc(arena, sizeof(*collector));
+    if (collector == NULL)
+        return false;
+    *collector =
+        (struct collector){ parsed, PB_INIT(ENDPOINTS), PB_INIT(ADDRESS), { &collector->address } };
+    collector->address.host = collector->parsed.host;
+    collector->address.port = parsed.port;
+    collector->endpoints.scheme =
+        (Apache__Rocketmq__V2__AddressScheme)grpc_settings_scheme(parsed.host);
+    collector->endpoints.n_addresses = 1;
+    collector->endpoints.addresses = collector->list;
+    settings->metric->on = true;
+    settings->metric->endpoints = &collector->endpoints;
+    return true;
 }
 
 enum session_kind grpc_settings_kind(const PB(Settings) * settings)

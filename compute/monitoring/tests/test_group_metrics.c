@@ -36,6 +36,8 @@ Test(group_metrics, sums_the_shards_of_a_node)
     cr_expect_eq(scrape("rocketmq_consumer_ready_messages{", OF_G), 5 * shard_count);
     cr_expect_eq(scrape("rocketmq_consumer_lag_latency{", OF_G), 900);
     cr_expect_eq(scrape("rocketmq_consumer_queueing_latency{", OF_G), 70);
+    cr_expect_eq(scrape("rocketmq_consumer_lag_latency_milliseconds{", OF_G), 900);
+    cr_expect_eq(scrape("rocketmq_consumer_queueing_latency_milliseconds{", OF_G), 70);
     fake_reads.buried_count = 1;
     compute_fixture_shard(&r, 12, 0, 0);
     compute_fixture_run_ms(&r, 300);

@@ -76,6 +76,7 @@ Test(topic_metrics, timers)
     cr_expect_eq(scrape("rocketmq_timer_enqueue_total{", OF_TOPIC), 9);
     cr_expect_eq(scrape("rocketmq_timer_dequeue_total{", OF_TOPIC), 4);
     cr_expect_eq(scrape("rocketmq_timer_dequeue_latency{", OF_INSTANCE), 0);
+    cr_expect_eq(scrape("rocketmq_timer_dequeue_latency_milliseconds{", OF_INSTANCE), 0);
 }
 
 Test(topic_metrics, instances)

@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "base/text.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "compute/tests/compute_fixture.h"
 #include "net/grpc/grpc.h"
@@ -601,6 +602,28 @@ Test(grpc_session, a_push_consumer_is_sent_the_changed_settings_of_its_group, .i
     compute_fixture_run_ms(&r, 100);
     cr_expect_eq(consumer.frame_count, 2, "clients do not know this setting");
     cr_expect_eq(producer.frame_count, 1);
+    compute_fixture_close(&r);
+}
+
+Test(grpc_session, changed_settings_still_name_the_collector, .init = open_fixture)
+{
+    const struct meta_row row = { .table = META_TABLE_GROUP,
+        .group = {
+            .id = { 201 }, .instance = { 1 }, .name = BYTES_LITERAL("g"), .max_attempts = 100 } };
+    struct asked consumer;
+
+    (void)text_copy(r.config.client_metrics_collector, sizeof(r.config.client_metrics_collector),
+        BYTES_LITERAL("otel.example:4317"));
+    start(&consumer, "consumer", false);
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&r, 100);
+    cr_assert_eq(consumer.frame_count, 2);
+    for (uint32_t i = 0; i < 2; i++) {
+        const V2(Metric) *metric = heard(&consumer, i)->settings->metric;
+
+        cr_assert(metric->on);
+        cr_expect_str_eq(metric->endpoints->addresses[0]->host, "otel.example");
+    }
     compute_fixture_close(&r);
 }
 

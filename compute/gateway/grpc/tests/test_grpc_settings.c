@@ -175,3 +175,39 @@ Test(grpc_settings, old_go_leaves_ordered_retries_to_the_server, .init = make, .
     cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
     cr_expect(subscription.fifo);
 }
+
+Test(grpc_settings, names_the_collector_with_its_scheme, .init = make, .fini = done)
+{
+    static const struct {
+        const char *text, *host;
+        int scheme;
+    } cases[] = { { "otel.example:4317", "otel.example", PB_ENUM(ADDRESS_SCHEME__DOMAIN_NAME) },
+        { "192.0.2.7:4317", "192.0.2.7", PB_ENUM(ADDRESS_SCHEME__IPv4) },
+        { "[2001:db8::7]:4317", "2001:db8::7", PB_ENUM(ADDRESS_SCHEME__IPv6) } };
+
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        cr_assert(grpc_settings_is_collector(cases[i].text));
+        cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
+        cr_assert(grpc_settings_name_collector(&settings, cases[i].text, &arena));
+        cr_assert(settings.metric->on);
+        cr_assert_eq((int)settings.metric->endpoints->scheme, cases[i].scheme);
+        cr_assert_eq(settings.metric->endpoints->n_addresses, 1);
+        cr_assert_str_eq(settings.metric->endpoints->addresses[0]->host, cases[i].host);
+        cr_assert_eq(settings.metric->endpoints->addresses[0]->port, 4317);
+    }
+}
+
+Test(grpc_settings, metrics_stay_off_without_a_valid_collector, .init = make, .fini = done)
+{
+    static const char *const texts[] = { "", "otel", "otel:", ":4317", "otel:0", "otel:65536",
+        "http://otel:4317", "a:4317,b:4317", "0.0.0.0:4317", "[::]:4317", "192.0.2:4317",
+        "2001:db8::7:4317" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(texts); i++) {
+        cr_assert(!grpc_settings_is_collector(texts[i]), "%s", texts[i]);
+        cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
+        cr_assert(grpc_settings_name_collector(&settings, texts[i], &arena));
+        cr_assert(!settings.metric->on);
+        cr_assert_null(settings.metric->endpoints);
+    }
+}
