@@ -32,7 +32,9 @@ void console_send(struct http_admin_request *request, unsigned code, const char 
         count++;
     if (code == CONSOLE_UNAUTHORIZED) {
         all[count++] = "WWW-Authenticate";
-        all[count++] = "Basic realm=\"TideMQ\", charset=\"UTF-8\"";
+        /* The challenge Basic would open a browser's password dialog when a token has expired. */
+        all[count++] = request->bearer != NULL ? "Bearer realm=\"TideMQ\""
+                                               : "Basic realm=\"TideMQ\", charset=\"UTF-8\"";
     }
     for (; headers != NULL && *headers != NULL; headers++) {
         ASSERT(count + 1 < ARRAY_COUNT(all));
