@@ -380,6 +380,16 @@ groups:
         annotations:
           summary: "Messages of topic {{ $labels.topic }} have waited more than five minutes for group {{ $labels.consumer_group }} of instance {{ $labels.instance_id }}."
           runbook: docs/operating/runbooks/messages.md#a-consumer-group-falls-behind
+      - alert: TideMQNewDeadLetters
+        # increase() misses a series that first appears above 0, so the counter is also compared with its last known value.
+        expr: >-
+          count by (cluster, instance_id, consumer_group, topic) (increase(rocketmq_send_to_dlq_messages_total[15m]) > 0
+          or (rocketmq_send_to_dlq_messages_total > 0
+          unless rocketmq_send_to_dlq_messages_total == last_over_time(rocketmq_send_to_dlq_messages_total[1h] offset 15m)))
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.consumer_group }} of instance {{ $labels.instance_id }} has new dead letters from topic {{ $labels.topic }}."
+          runbook: docs/operating/runbooks/messages.md#a-group-has-new-dead-letters
       - alert: TideMQUnreadMessagesExpire
         # It has no waiting period, because a retention may be as short as a minute.
         expr: max by (cluster, instance_id, consumer_group, topic) (tidemq_compute_unread_age_percent) >= 50

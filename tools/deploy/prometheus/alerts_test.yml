@@ -361,6 +361,32 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQGroupLags"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQGroupLags",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: NewDeadLetters, once for a group and for 15 minutes
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_send_to_dlq_messages_total{cluster="c",instance="a",consumer_group="g"}', values: 0x32 1x30}
+      - {series: 'rocketmq_send_to_dlq_messages_total{cluster="c",instance="b",consumer_group="g"}', values: 0x32 2x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters"})', exp_samples: []}
+      - {eval_time: 40m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+      - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters"})', exp_samples: []}
+  - name: NewDeadLetters, when the series first appears above 0
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_send_to_dlq_messages_total{cluster="c",instance="a",consumer_group="g"}', values: _x33 1x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters"})', exp_samples: []}
+      - {eval_time: 40m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+      - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters"})', exp_samples: []}
+  - name: NewDeadLetters, not after failed scrapes or a restart
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_send_to_dlq_messages_total{cluster="c",instance="a",consumer_group="g"}', values: 4x20 stale _x10 4x30}
+      - {series: 'rocketmq_send_to_dlq_messages_total{cluster="c",instance="b",consumer_group="g"}', values: 4x32 0x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters"})', exp_samples: []}
+      - {eval_time: 40m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters"})', exp_samples: []}
+      - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQNewDeadLetters"})', exp_samples: []}
   - name: UnreadMessagesExpire
     interval: 1m
     input_series:
