@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.22)
-project(tidemq VERSION 0.24.0 LANGUAGES C)
+project(tidemq VERSION 0.25.0 LANGUAGES C)
 
 # Options; CMakePresets.json names their usual combinations.
 # TIDE_SANITIZE: "", address (with undefined), thread. TIDE_FUZZ wants clang.

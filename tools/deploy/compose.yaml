@@ -9,15 +9,15 @@ x-node: &node
   security_opt: [no-new-privileges]
   stop_grace_period: 60s
 x-tidectl: &tidectl
-  image: ${TIDEMQ_REPOSITORY:-localhost}/tidectl:${TIDEMQ_TAG:-0.24.0}
+  image: ${TIDEMQ_REPOSITORY:-localhost}/tidectl:${TIDEMQ_TAG:-0.25.0}
   volumes: [meta-1:/var/lib/tidemq, tokens:/var/lib/tidemq-tokens]
 x-meta: &meta
   <<: *node
-  image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-meta:${TIDEMQ_TAG:-0.24.0}
+  image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-meta:${TIDEMQ_TAG:-0.25.0}
   mem_limit: 512m
 x-storage: &storage
   <<: *node
-  image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-storage:${TIDEMQ_TAG:-0.24.0}
+  image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-storage:${TIDEMQ_TAG:-0.25.0}
   mem_limit: 1g
 # A directory of the host with the files for `tidectl bucket set`. Without the variable, it is an empty volume.
 x-bucket: &bucket "${TIDEMQ_BUCKET_DIR:-bucket}:/etc/tidemq/bucket:ro"
@@ -66,7 +66,7 @@ services:
 
   compute-1:
     <<: *node
-    image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-compute:${TIDEMQ_TAG:-0.24.0}
+    image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-compute:${TIDEMQ_TAG:-0.25.0}
     mem_limit: 2g
     # While another compute node serves, one that leaves forwards for its clients: ten minutes at most.
     stop_grace_period: 11m
