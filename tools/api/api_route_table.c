@@ -164,7 +164,7 @@ const struct api_route api_route_table[] = {
         "Find messages by key in all topics",
         .command = &admin_message_query, .schema = "Messages",
         WITH({ "key", API_REQUIRED }, PERIOD, { "limit", API_NUMBER | API_OWN },
-            { "newest", API_BOOL }, { "before", 0 }, { "tag", 0 }),
+            { "newest", API_BOOL }, { "before", 0 }, { "tag", 0 }, { "contains", 0 }),
         .right = API_RIGHT_MEMBER, .handle = api_messages_search },
     { "GET", INSTANCE "messages/{id}", "showMessage",
         "Show a message and its dead letters",

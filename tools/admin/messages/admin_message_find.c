@@ -220,6 +220,8 @@ static bool is_kept(const struct admin_search *search, uint32_t shard, const str
 {
     const struct message_list *list = (const struct message_list *)search->context;
 
+    if (!admin_search_body_matches(search, &record->message))
+        return false;
     if (!list->is_newest || list->sieve.keeps == NULL)
         return true;
     struct json_value *row = admin_search_message(search, shard, hit, &record->message);
@@ -407,9 +409,9 @@ static int show(struct admin *admin, const struct admin_args *args, struct json_
 static int query_none(const struct admin_search *search)
 {
     bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
-    char none[96];
+    char none[128];
 
-    (void)text_format(none, sizeof(none), "no message%s%s%s%s",
+    (void)text_format(none, sizeof(none), "no message%s%s%s%s%s",
         search->query.place_count > 0    ? " of this queue"
         : search->query.topic.value != 0 ? " of this topic"
                                          : "",
@@ -417,6 +419,7 @@ static int query_none(const struct admin_search *search)
         search->query.tags.size_bytes == 0  ? ""
         : search->query.by == SEARCH_BY_KEY ? " and tag"
                                             : " with this tag",
+        search->contains.size_bytes > 0 ? " that contains this text" : "",
         is_timed ? " was found in this time range" : " was found");
     return admin_search_none(search, none, "older messages may have expired");
 }
@@ -424,12 +427,13 @@ static int query_none(const struct admin_search *search)
 bool admin_message_query_is_newest(const struct admin_args *args)
 {
     return admin_args_has(args, "newest") || admin_args_has(args, "before") ||
-           admin_args_has(args, "tag") || admin_args_has(args, "queue");
+           admin_args_has(args, "tag") || admin_args_has(args, "queue") ||
+           admin_args_has(args, "contains");
 }
 
 static int query_check(struct admin *admin, const struct admin_args *args, bool is_newest)
 {
-    static const char *const filters[] = { "key", "tag", "time", "before" };
+    static const char *const filters[] = { "key", "tag", "time", "before", "contains" };
     const char *tags = admin_args_text(args, "tag", "*");
     bool has_topic = args->words[0] != NULL;
 
@@ -450,6 +454,18 @@ static int query_check(struct admin *admin, const struct admin_args *args, bool 
                 "it cannot be combined with --%s", filters[i]);
     }
     return ADMIN_DONE;
+}
+
+/* The shards send whole bodies, and the list still shows only their beginnings. */
+static void contains_select(struct admin_search *search, const struct admin_args *args)
+{
+    search->contains = bytes_from_text(admin_args_text(args, "contains", NULL));
+    if (search->contains.size_bytes == 0)
+        return;
+    search->query.body_bytes_max = UINT32_MAX;
+    if (!search->has_body_limit)
+        search->body_limit_bytes = MESSAGE_LISTED_BYTES;
+    search->has_body_limit = true;
 }
 
 int admin_message_query_sifted(struct admin *admin, const struct admin_args *args,
@@ -477,6 +493,7 @@ int admin_message_query_sifted(struct admin *admin, const struct admin_args *arg
     ADMIN_TRY(admin_search_time(admin, args, &search.query));
     ADMIN_TRY(admin_search_topic(admin->service, topic, &search.query.topic));
     ADMIN_TRY(admin_offset_select(&search, args));
+    contains_select(&search, args);
     int code = list_fill(&list, &search, args);
     if (code == ADMIN_DONE && list.count == 0 && !list.is_cut && !admin_args_has(args, "before"))
         code = admin_args_has(args, "offset") ? admin_offset_expired(&search) : query_none(&search);
@@ -510,6 +527,9 @@ static const struct admin_flag query_flags[] = {
     MESSAGE_FLAG_NEWEST,
     MESSAGE_FLAG_BEFORE,
     ADMIN_FLAG(TEXT, "tag", "EXPR", "list the newest with this tag; write several tags as 'a || b'",
+        .is_http = true),
+    ADMIN_FLAG(TEXT, "contains", "TEXT",
+        "list the newest whose whole body has this text; ASCII letters match in either case",
         .is_http = true),
     ADMIN_FLAG(NUMBER, "queue", "N", "list the newest of this queue", .is_http = true),
     ADMIN_FLAG(NUMBER, "offset", "N", "show only the message at this offset of --queue",

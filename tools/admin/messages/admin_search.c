@@ -377,6 +377,35 @@ void admin_search_limit_bodies(struct admin_search *search, const struct admin_a
             u32_max(PACKED_BYTES, (uint32_t)search->body_limit_bytes));
 }
 
+static uint8_t *lowered_create(struct mem *mem, struct bytes text)
+{
+    uint8_t *copy = (uint8_t *)mem_alloc(mem, text.size_bytes + 1);
+
+    for (size_t i = 0; i < text.size_bytes; i++) {
+        uint8_t letter = text.base[i];
+
+        copy[i] = letter >= 'A' && letter <= 'Z' ? (uint8_t)(letter - 'A' + 'a') : letter;
+    }
+    return copy;
+}
+
+bool admin_search_body_matches(
+    const struct admin_search *search, const struct record_message *message)
+{
+    struct mem *mem = search->meta->admin->mem;
+    uint8_t *owned;
+
+    if (search->contains.size_bytes == 0)
+        return true;
+    struct bytes body = message_json_unpack(mem, message, true, &owned);
+    uint8_t *text = lowered_create(mem, body), *wanted = lowered_create(mem, search->contains);
+    bool matches = memmem(text, body.size_bytes, wanted, search->contains.size_bytes) != NULL;
+    mem_free(mem, wanted);
+    mem_free(mem, text);
+    mem_free(mem, owned);
+    return matches;
+}
+
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
 static void name_of(const struct admin_meta *meta, enum meta_table table, uint64_t id,

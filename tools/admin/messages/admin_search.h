@@ -32,6 +32,7 @@ struct admin_search {
     bool is_quiet;       /* in: the caller shows the progress */
     bool has_body_limit; /* in: see admin_search_limit_bodies() */
     uint64_t body_limit_bytes;
+    struct bytes contains; /* in: see admin_search_body_matches(); empty: every body matches */
 
     uint32_t shard_count;        /* out: that were asked */
     struct search_effort effort; /* out: of all steps */
@@ -72,6 +73,11 @@ int admin_search_time(
 void admin_search_limit_bodies(struct admin_search *search, const struct admin_args *args);
 #define ADMIN_FLAG_BODY_LIMIT                                                                      \
     ADMIN_FLAG(SIZE, "body-limit", "SIZE", "decompress bodies, and cut them to this size")
+
+/* Returns true if the decompressed body has the text search->contains. ASCII letters match in
+ * either case. Precondition: the query asks for whole bodies. */
+bool admin_search_body_matches(
+    const struct admin_search *search, const struct record_message *message);
 
 /* Whether the topic that a sender named is gone. It is false for a topic of dead letters. */
 bool admin_search_is_deleted(const struct admin_meta *meta, struct topic_id topic);
