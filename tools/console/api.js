@@ -112,12 +112,23 @@ export const change = async (method, where, values) => (await request(method, wh
 // For a part that a page can do without: gives { data } or { error }.
 export const settled = (promise) => promise.then((data) => ({ data }), (error) => ({ error }));
 
-// A plain link would lack the login, so the page fetches the file and hands it to the browser.
-export async function download(where, query) {
-  const { content, response } = await request('GET', where, { query, as: 'blob' });
+// Gives the text of one of the console's own files.
+export async function getFile(name) {
+  const response = await send(name, { signal: AbortSignal.timeout(REQUEST_MS) }).catch(() => null);
+  if (!response?.ok) throw new ApiError(0, t('This metadata node does not answer.'));
+  return response.text();
+}
+
+export function save(name, content) {
   const link = document.createElement('a');
-  link.download = /filename="([^"]+)"/.exec(response.headers.get('Content-Disposition'))?.[1] ?? 'download';
+  link.download = name;
   link.href = URL.createObjectURL(new Blob([content], { type: 'application/octet-stream' }));
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), REQUEST_MS);
+}
+
+// A plain link would lack the login, so the page fetches the file and hands it to the browser.
+export async function download(where, query) {
+  const { content, response } = await request('GET', where, { query, as: 'blob' });
+  save(/filename="([^"]+)"/.exec(response.headers.get('Content-Disposition'))?.[1] ?? 'download', content);
 }

@@ -6,6 +6,7 @@
 //   render(data)       describes its content
 //   inputs             optional: the parameters of the address that load() depends on
 //   waitMs(costMs)     optional: the time until the next load, or Infinity
+//   needsNoInstance    optional: true if it loads without an instance
 //   blank              optional: the data to render until the first load ends
 import { explain, get, isBehindProxy, leaveProxy, logIn, logOut, settled } from './api.js';
 import { dropUnusedCharts } from './charts.js';
@@ -19,10 +20,13 @@ import * as deadLetterGroups from './pages/dead-letter-groups.js';
 import * as deadLetters from './pages/dead-letters.js';
 import * as group from './pages/group.js';
 import * as groups from './pages/groups.js';
+import * as instancePage from './pages/instance.js';
+import * as instanceList from './pages/instances.js';
 import * as message from './pages/message.js';
 import * as messages from './pages/messages.js';
 import * as nodes from './pages/nodes.js';
 import * as overview from './pages/overview.js';
+import * as start from './pages/start.js';
 import * as tail from './pages/tail.js';
 import * as topic from './pages/topic.js';
 import * as topics from './pages/topics.js';
@@ -35,6 +39,7 @@ import { choices, t } from './texts.js';
 const PAGES = new Map(Object.entries({
   overview: [overview], topics: [topics, topic], groups: [groups, group], messages: [messages, message], tail: [tail], transactions: [transactions],
   'dead-letters': [deadLetterGroups, deadLetters], nodes: [nodes], users: [users], audit: [audit], capacity: [capacity], bills: [bills],
+  start: [start], instance: [instancePage], instances: [instanceList],
 }));
 
 // A page waits 500 times the CPU time that its answers cost, so ten open consoles use 2 % of a core for them.
@@ -94,7 +99,7 @@ function route() {
   const page = PAGES.get(view.page)?.[view.name ? 1 : 0];
   const hasRole = !view.session?.isPerson || sessionInstance === view.instance;
   if (!hasRole && askedInstance !== view.instance) loadCluster();
-  const canLoad = Boolean(page && view.session && hasRole && (instanceShown() || page === nodes));
+  const canLoad = Boolean(page && view.session && hasRole && (instanceShown() || page.needsNoInstance));
   const place = JSON.stringify([view.instance, view.page, view.name]);
   const identity = JSON.stringify([place, canLoad, view.session?.user, instanceShown()?.created, page?.inputs?.map((name) => view.params[name])]);
   if (identity === shown.identity) return draw();
@@ -172,6 +177,7 @@ async function endLogin() {
 addEventListener('log-out', endLogin);
 addEventListener('login-expired', () => askForLogin(t('Your login has expired, or its secret key has changed. Log in again.')));
 addEventListener('login-changed', loadCluster);
+addEventListener('reload-cluster', loadCluster);
 addEventListener('hashchange', route);
 addEventListener('redraw', draw);
 addEventListener('reload', () => {

@@ -60,8 +60,9 @@ export function showForms() {
 
 // Asks for `fields`, and calls run(values), which gives the sentence that reports its success. An error keeps the dialog open.
 // `confirm` is the name that must be typed for a destructive action. With preview(values), which gives content, the action is
-// offered only after the preview of exactly these values.
-export function ask({ title, intro, fields = [], confirm, preview, action, run }) {
+// offered only after the preview of exactly these values. warn(values) is a preview that may give nothing. The action then runs at
+// once, and without `confirm`.
+export function ask({ title, intro, fields = [], confirm, warn, preview = warn, startsWithPreview, action, run }) {
   const dialog = open();
   let values = Object.fromEntries(fields.map(({ name, value, options }) => [name, value ?? [options?.[0]].flat()[0]]));
   let typed = '', previewed = null, error = null, isBusy = false;
@@ -72,17 +73,18 @@ export function ask({ title, intro, fields = [], confirm, preview, action, run }
   }
 
   async function submit(event) {
-    event.preventDefault();
+    event?.preventDefault();
     read();
     const isPreview = needsPreview();
     if (isBusy || (!isPreview && confirm !== undefined && typed !== confirm)) return;
     [isBusy, error] = [true, null];
     draw();
     try {
-      if (isPreview) {
-        previewed = { of: JSON.stringify(values), content: await preview(values) };
-      } else {
-        const done = await run(confirm === undefined ? values : { ...values, confirm: typed });
+      const asked = values, content = isPreview && await preview(asked);
+      if (content) {
+        previewed = { of: JSON.stringify(asked), content };
+      } else if (!isPreview || (warn && dialog.open)) {
+        const done = await run(confirm === undefined || isPreview ? asked : { ...asked, confirm: typed });
         close(dialog);
         if (done) toast(done);
         reload();
@@ -104,16 +106,18 @@ export function ask({ title, intro, fields = [], confirm, preview, action, run }
       h('h2#dialog-title', null, title),
       intro && h('p', null, intro),
       fields.filter(({ when }) => !when || when(values)).map(field),
+      startsWithPreview && !isFinal && isBusy && h('p#counting.quiet', { role: 'status' }, t('Counting the messages…')),
       preview && isFinal && h('div#preview', null, previewed.content),
       mustType && field({ name: 'typed', label: t('Type {name} to confirm', { name: confirm }) }),
       error && h('p.notice', { key: 'error', role: 'alert' }, explain(error)),
       h('div.actions', { key: 'actions' },
         h('button', { type: 'button', onclick: () => dialog.close() }, t('Cancel')),
-        h('button.primary', { class: mustType && 'danger', 'aria-disabled': (isBusy || (mustType && typed !== confirm)) && 'true' }, isFinal ? action : t('Preview')))));
+        h('button.primary', { class: mustType && 'danger', 'aria-disabled': (isBusy || (mustType && typed !== confirm)) && 'true' }, isFinal || warn ? action : t('Preview')))));
   }
 
   draw();
   dialog.showModal();
+  if (startsWithPreview) submit();
 }
 
 // Shows content that exists only while the dialog is open.

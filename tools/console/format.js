@@ -38,6 +38,19 @@ export function durationFlag(ms) {
   return ms === 0 ? '0s' : `${ms / unitMs}${unit}`;
 }
 
+// A size as tidectl takes it, without loss.
+export function sizeFlag(bytes) {
+  const power = [4, 3, 2, 1, 0].find((one) => bytes % 1024 ** one === 0);
+  return bytes === 0 ? '0' : `${bytes / 1024 ** power}${['', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+}
+
+// Spells out the units of a duration that a visitor has typed, such as 1h30m.
+export const spelledDuration = (text) => text.replace(/([\d.]+)\s*([dhms])(?![a-z])/gi, (_, n, unit) => {
+  const words = n === '1' ? { d: t('1 day'), h: t('1 hour'), m: t('1 minute'), s: t('1 second') }
+    : { d: t('{n} days', { n }), h: t('{n} hours', { n }), m: t('{n} minutes', { n }), s: t('{n} seconds', { n }) };
+  return `${words[unit.toLowerCase()]} `;
+}).trim();
+
 // Times are shown in the browser's time zone, and in the same way in both languages.
 export const secondOf = (at) => Date.parse(at) / 1000;
 export const clock = (second) => ((date) => [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(':'))(new Date(second * 1000));

@@ -10,6 +10,7 @@ import { choices, choose, t } from './texts.js';
 
 // Each entry has its pages, its title and the outline of its icon.
 const menu = () => [
+  [['start'], t('Get started'), 'M6 3.5l10 6.5-10 6.5z'],
   [['overview'], t('Overview'), 'M3 3h6v8H3zM13 3h4v4h-4zM13 11h4v6h-4zM3 15h6v2H3z'],
   [['topics'], t('Topics'), 'M10 3l7 3.5-7 3.5-7-3.5zM3 10l7 3.5 7-3.5M3 13.5l7 3.5 7-3.5'],
   [['groups'], t('Groups'), 'M2 10h6M8 10l4-6h2M8 10h6M8 10l4 6h2M16 4h2M16 10h2M16 16h2'],
@@ -18,6 +19,7 @@ const menu = () => [
   view.session?.isOperator && [['nodes'], t('Nodes'), 'M3 3h14v5H3zM3 12h14v5H3zM6 5.5h1M6 14.5h1'],
   [['users', 'audit'], t('Users'), 'M10 3a3 3 0 100 6 3 3 0 000-6zM4 17c0-6 12-6 12 0'],
   [['capacity', 'bills'], t('Capacity and bill'), 'M3 3v14h14M6 13l3-5 3 3 5-6'],
+  [['instance', 'instances'], t('Instances'), 'M10 2.5l6.5 3.5v8L10 17.5 3.5 14V6zM3.5 6L10 9.5 16.5 6M10 9.5v8'],
 ].filter(Boolean);
 
 const brand = () => h('div.brand', null, h('img', { src: 'icon.svg', alt: '', width: 26, height: 26 }), 'TideMQ');
@@ -93,18 +95,18 @@ function placeholder(page, instance) {
   if (!view.instances) return null;
   if (!page) return empty(t('There is no such page'), link('overview', '', t('Go to the overview.')));
   if (view.error) return heading(view.name || page.title(), { parent: view.name && [view.page, t('Back to the list')] });
-  if (!instance && view.page !== 'nodes') return null;
+  if (!instance && !page.needsNoInstance) return null;
   return [heading(view.name || page.title()), h('p#loading.empty', { role: 'status' }, t('Loading…'))];
 }
 
-function noticeOf(instance) {
+function noticeOf(page, instance) {
   if (view.error) return explain(view.error);
-  if (!view.instances || instance || view.page === 'nodes') return '';
-  return view.instance ? t('There is no instance {name}.', { name: view.instance }) : t('There is no instance yet. Create one with "tidectl instance create".');
+  if (!view.instances || instance || page?.needsNoInstance) return '';
+  return view.instance ? t('There is no instance {name}.', { name: view.instance }) : [t('There is no instance yet.'), ' ', link('instances', '', t('Create instance'))];
 }
 
 export function frame({ page, content, instance, clusterError, loadedMs, isLoading }) {
-  const [state, kind, trouble] = stateOf(instance, clusterError), notice = trouble ?? noticeOf(instance), { cluster } = view;
+  const [state, kind, trouble] = stateOf(instance, clusterError), notice = trouble ?? noticeOf(page, instance), { cluster } = view;
   return h('div.frame', null,
     h('button.skip', { type: 'button', onclick: () => document.getElementById('main').focus() }, t('Skip to the content')),
     h('aside', null, brand(), h('nav#menu', { 'aria-label': t('Pages') }, menu().map(([pages, title, icon]) =>

@@ -89,6 +89,13 @@ export function button(title, run, { kind, refusal, label } = {}) {
   return h('button', { type: 'button', class: kind, 'aria-disabled': Boolean(refusal) && 'true', 'aria-label': label, title: refusal, onclick }, title);
 }
 
+// Copies the text of the element with this id. If the browser refuses, the text is selected.
+export const copyButton = (title, id, kind) => button(title, async () => {
+  const source = document.getElementById(id);
+  getSelection().selectAllChildren(source);
+  await navigator.clipboard?.writeText(source.textContent).then(() => toast(t('Copied')), () => {});
+}, { kind });
+
 export const readOnlyReason = () => (view.session.role === 'viewer' ? t('You have the role viewer, which may not change anything.')
   : view.session.why ?? t('This console is read-only.'));
 

@@ -17,11 +17,13 @@ function decoded(text = '') {
   }
 }
 
+const firstPage = () => (view.session && !view.session.isOperator ? 'start' : 'overview');
+
 export function readAddress() {
   const [, route, search] = /^#?([^?]*)\??(.*)$/s.exec(location.hash);
   // #INSTANCE is the address that the capacity page had while it was the only one.
   const [instance, page, name] = route === '' || route.startsWith('/') ? route.slice(1).split('/') : [route, 'capacity'];
-  Object.assign(view, { instance: decoded(instance), page: page || 'overview', name: decoded(name), params: Object.fromEntries(new URLSearchParams(search)) });
+  Object.assign(view, { instance: decoded(instance), page: page || firstPage(), name: decoded(name), params: Object.fromEntries(new URLSearchParams(search)) });
 }
 
 export function address(page, name = '', params = {}, instance = view.instance) {
@@ -34,6 +36,7 @@ export const inInstance = (parts, ...names) => path`instances/${view.instance}/`
 
 export const redraw = () => dispatchEvent(new Event('redraw'));
 export const reload = () => dispatchEvent(new Event('reload'));
+export const reloadCluster = () => dispatchEvent(new Event('reload-cluster'));
 
 export function go(to) {
   if (to === location.hash) reload();

@@ -15,15 +15,17 @@ function sorted(rows, column, direction) {
   }).map(([, row]) => row);
 }
 
-function filtered(rows, columns, filter) {
-  const words = filter.toLowerCase().split(/\s+/).filter(Boolean), searched = columns.filter(({ isNumber }) => !isNumber);
+export const filterWords = (filter) => filter.split(/\s+/).filter(Boolean);
+
+function filtered(rows, columns, filter, deep) {
+  const words = filterWords(filter), searched = columns.filter(({ isNumber }) => !isNumber);
   return words.length === 0 ? rows : rows.filter((row) => {
     const text = searched.map((column) => valueOf(column, row) ?? '').join('\n').toLowerCase();
-    return words.every((word) => text.includes(word));
+    return words.every((word) => text.includes(word.toLowerCase()) || deep?.has(row, word));
   });
 }
 
-const classOf = ({ isNumber, isMinor, kind }) => [isNumber && 'number', isMinor && 'minor', kind].filter(Boolean).join(' ');
+const classOf = ({ title, isNumber, isMinor, kind }) => [!title && 'controls', isNumber && 'number', isMinor && 'minor', kind].filter(Boolean).join(' ');
 
 function header(column, sort, set) {
   if (!column.title) return h('th', { scope: 'col', class: classOf(column) }, h('span.unseen', null, t('Actions')));
@@ -35,7 +37,7 @@ function header(column, sort, set) {
 
 function cell(column, row) {
   const content = column.cell ? column.cell(row) : (column.format ?? (column.isNumber ? count : (value) => value ?? DASH))(valueOf(column, row));
-  return h('td', { class: classOf(column) }, content);
+  return h('td', { class: classOf(column), 'data-title': column.title }, content);
 }
 
 function pager(page, pages, first, last, total, set) {
@@ -47,12 +49,13 @@ function pager(page, pages, first, last, total, set) {
 // A column is { name, title, value(row), format(value) or cell(row), isNumber, isMinor, kind }. A phone hides the minor ones.
 // `sort` is the name of a column, with a minus for descending order. The main table of a page has the parameters q, sort and
 // page. Any other has a `prefix` for them, and gets a filter only when it has several pages.
-export function table({ id, rows, columns, key, sort: usual, prefix = '', pageRows = prefix ? 10 : 25, none, tools }) {
+// With `deep`, the filter also asks has(row, word), and `pending` is shown while those answers are incomplete.
+export function table({ id, rows, columns, key, sort: usual, prefix = '', pageRows = prefix ? 10 : 25, none, tools, deep }) {
   const nameOf = (name) => (prefix ? `${prefix}.${name}` : name), param = (name) => view.params[nameOf(name)];
   const set = (values) => setParams(Object.fromEntries(Object.entries({ page: '', ...values }).map(([name, value]) => [nameOf(name), value])));
   const filter = param('q') ?? '', sort = param('sort') ?? usual ?? '';
   const column = columns.find(({ name }) => name === sort.replace(/^-/, ''));
-  const matches = filtered(rows, columns, filter), ordered = column ? sorted(matches, column, sort.startsWith('-') ? -1 : 1) : matches;
+  const matches = filtered(rows, columns, filter, deep), ordered = column ? sorted(matches, column, sort.startsWith('-') ? -1 : 1) : matches;
   const pages = Math.ceil(ordered.length / pageRows), page = Math.max(1, Math.min(pages, parseInt(param('page'), 10) || 1));
   const first = (page - 1) * pageRows, shown = ordered.slice(first, first + pageRows);
   const hasFilter = filter !== '' || rows.length > (prefix ? pageRows : 0);
@@ -61,9 +64,10 @@ export function table({ id, rows, columns, key, sort: usual, prefix = '', pageRo
       hasFilter && h('input', { type: 'search', value: filter, placeholder: t('Filter'), 'aria-label': t('Filter'), oninput: ({ target }) => set({ q: target.value }) }),
       tools),
     rows.length === 0 && none,
-    rows.length > 0 && shown.length === 0 && empty(t('Nothing matches the filter'), button(t('Clear the filter'), () => set({ q: '' }), { kind: 'small' })),
-    shown.length > 0 && h('div.scroll', { key: 'rows' }, h('table', null,
-      h('thead', null, h('tr', null, columns.map((one) => header(one, sort, set)))),
+    deep?.pending,
+    rows.length > 0 && shown.length === 0 && !deep?.pending && empty(t('Nothing matches the filter'), button(t('Clear the filter'), () => set({ q: '' }), { kind: 'small' })),
+    shown.length > 0 && h('div.scroll', { key: 'rows' }, h('table', { class: columns.some(({ title }) => !title) && 'with-controls' },
+      h('thead', null, h('tr', { 'data-title': t('Sort by:') }, columns.map((one) => header(one, sort, set)))),
       h('tbody', null, shown.map((row) => h('tr', { key: key?.(row) }, columns.map((one) => cell(one, row))))))),
     pages > 1 && pager(page, pages, first, first + shown.length, ordered.length, set));
 }

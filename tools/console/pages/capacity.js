@@ -7,6 +7,7 @@ import { clock, count, day, money, secondOf } from '../format.js';
 import { card, choice, heading, note, tabs, tile, tiles } from '../parts.js';
 import { inInstance, view } from '../router.js';
 import { t } from '../texts.js';
+import { capacityButton } from './instance.js';
 import { ROLES, conditionOf, isReplaced } from './nodes.js';
 
 export const CLUSTER_MS = 2000; // the leader polls the nodes as often
@@ -19,7 +20,7 @@ const partOf = () => ['send', 'receive'].find((part) => part === view.params.par
 
 export const title = () => t('Capacity and bill');
 export const waitMs = () => POLL_MS;
-export const capacityTabs = (badges) => [heading(title(), { badges }), tabs(['capacity', t('Now')], ['bills', t('Past hours and totals')])];
+export const capacityTabs = (badges) => [heading(title(), { badges, actions: capacityButton(view.instances.find(({ instance }) => instance === view.instance)) }), tabs(['capacity', t('Now')], ['bills', t('Past hours and totals')])];
 
 // ---- asking -----------------------------------------------------------------------------------------------------------
 

@@ -1,17 +1,19 @@
 // The dead letters of one group.
-import { change, settled } from '../api.js';
+import { change, explain, settled } from '../api.js';
+import { bodyFilter } from '../body-filter.js';
 import { column, messageKey, minor } from '../columns.js';
 import { ask } from '../dialog.js';
 import { h } from '../dom.js';
 import { count, time } from '../format.js';
 import { getNewest, olderNote } from '../newest.js';
 import { badge, button, card, choice, empty, heading, note, refusalOf } from '../parts.js';
-import { address, inInstance, redraw, view } from '../router.js';
+import { address, inInstance, redraw, reload, view } from '../router.js';
 import { table } from '../table.js';
 import { t } from '../texts.js';
 
 const LIMIT = 500;
 const IDS_MAX = 64; // of one request
+const NOT_FOUND = 404;
 
 export const title = () => t('Dead letters');
 export const inputs = ['since', 'before', 'show'];
@@ -28,7 +30,7 @@ export async function load(get) {
 
 function outcomeOf(answer) {
   const reasons = { resentBefore: t('already resent'), handledBefore: t('marked as handled'), duplicates: t('replaced by a newer dead letter'), pending: t('available again after a reset'),
-    topicDeleted: t('of a deleted topic'), expired: t('expired'), ofLiteTopics: t('of a lite topic') };
+    topicDeleted: t('of a deleted topic'), expired: t('expired'), ofLiteTopics: t('of a lite topic'), gone: t('expired or of a deleted topic') };
   return [t('Dead letters resent: {n}.', { n: count(answer.resent) }), ...Object.entries(reasons).filter(([name]) => answer[name] > 0)
     .map(([name, reason]) => t('Skipped, {reason}: {n}.', { reason, n: count(answer[name]) }))].join(' ');
 }
@@ -49,6 +51,27 @@ const resendAll = (group) => ask({
 
 const selected = () => (view.memory.selected ??= new Set());
 
+// A request resends one letter. A letter that is done leaves the selection, so that a second try sends only the rest.
+function resendSome(group, ids) {
+  const left = new Set(ids), total = { resent: 0 };
+  ask({
+    title: t('Resend the selected dead letters'), action: t('Resend'), intro: t('Selected dead letters: {n}. Only the group {name} receives them again.', { n: count(ids.length), name: group }),
+    async run() {
+      for (const id of left) {
+        const { data, error } = await settled(change('POST', inInstance`groups/${group}/dead-letters/resend`, { id }));
+        if (error && error.status !== NOT_FOUND) {
+          reload();
+          throw new Error(`${outcomeOf(total)} ${explain(error)}`);
+        }
+        for (const [name, n] of Object.entries(data ?? { gone: 1 })) if (typeof n === 'number') total[name] = (total[name] ?? 0) + n;
+        left.delete(id);
+        selected().delete(id);
+      }
+      return outcomeOf(total);
+    },
+  });
+}
+
 async function mark(group, requests) {
   let n = 0;
   for (const values of requests) n += (await change('POST', inInstance`groups/${group}/dead-letters/handle`, values)).handled;
@@ -68,12 +91,12 @@ const markAll = (group) => ask({
   run: (values) => mark(group, [{ ...values, all: true }]),
 });
 
-function checkbox({ messageId, handled }) {
+function checkbox({ messageId, resent }) {
   const onchange = ({ target }) => {
     selected()[target.checked ? 'add' : 'delete'](messageId);
     redraw();
   };
-  return !handled && h('input.pick', { type: 'checkbox', checked: selected().has(messageId), 'aria-label': t('Select {id}', { id: messageId }), onchange });
+  return !resent && h('input.pick', { type: 'checkbox', checked: selected().has(messageId), 'aria-label': t('Select {id}', { id: messageId }), onchange });
 }
 
 const stateOf = ({ resent, handled }) => (resent ? t('Resent') : handled ? t('Handled') : t('Unhandled'));
@@ -90,16 +113,18 @@ function sinceNote({ messages, more }) {
 
 export function render(letters) {
   const { messages, rights } = letters, group = view.name, refusal = refusalOf('sub', rights), { since, show, before } = view.params;
-  const ids = [...new Set(messages.filter(({ messageId, handled }) => !handled && selected().has(messageId)).map(({ messageId }) => messageId))];
+  const chosen = messages.filter(({ messageId, resent }) => !resent && selected().has(messageId)), idsOf = (rows) => [...new Set(rows.map(({ messageId }) => messageId))];
+  const ids = idsOf(chosen), unhandledIds = idsOf(chosen.filter(({ handled }) => !handled));
   const isNone = messages.length === 0 && !letters.more && !since && !show && !before, ofAll = refusal ?? (isNone ? t('There are no dead letters') : undefined);
   return [
     heading(group, { parent: ['dead-letters', title()], actions: [h('a.button', { href: address('groups', group) }, t('Show the group')),
       button(t('Mark all as handled'), () => markAll(group), { refusal: ofAll }), button(t('Resend all'), () => resendAll(group), { kind: 'primary', refusal: ofAll })] }),
     card('all', null, null, since ? sinceNote(letters) : olderNote(letters),
       table({
-        id: 'letters', rows: since ? [...messages].reverse() : messages, key: messageKey,
+        id: 'letters', rows: since ? [...messages].reverse() : messages, key: messageKey, deep: bodyFilter(messages, inInstance`topics/${`%DLQ%${group}`}/messages`),
         tools: [choice('show', t('State'), show ?? '', [['', t('All')], ['unhandled', t('Unhandled')]]),
-          ids.length > 0 && button(t('Mark {n} as handled', { n: count(ids.length) }), () => markSome(group, ids), { refusal })],
+          ids.length > 0 && button(t('Resend {n}', { n: count(ids.length) }), () => resendSome(group, ids), { refusal }),
+          unhandledIds.length > 0 && button(t('Mark {n} as handled', { n: count(unhandledIds.length) }), () => markSome(group, unhandledIds), { refusal })],
         columns: [{ name: 'selected', cell: checkbox }, minor(column.time('stored', t('Dead since'))), column.messageId(() => undefined), minor(column.topic('originTopic')),
           column.keys(), minor(column.body()), { name: 'attempts', title: t('Attempts'), isNumber: true, isMinor: true },
           { name: 'state', title: t('State'), value: stateOf, cell: (letter) => badge(stateOf(letter), letter.handled ? 'good' : 'warning') },

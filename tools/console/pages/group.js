@@ -6,6 +6,7 @@ import { ask, changedOf } from '../dialog.js';
 import { h } from '../dom.js';
 import { DASH, cap, count, duration, durationFlag, sum, time } from '../format.js';
 import { age, badge, button, card, deadLetterTile, empty, facts, heading, link, note, refusalOf, tile, tiles } from '../parts.js';
+import { countedDeletion } from '../removal.js';
 import { address, go, inInstance, view } from '../router.js';
 import { table } from '../table.js';
 import { t, wordOf } from '../texts.js';
@@ -61,6 +62,7 @@ const pause = ({ group, paused }) => ask({
 
 const remove = ({ group }) => ask({
   title: t('Delete {name}', { name: group }), action: t('Delete'), confirm: group, intro: t('This deletes the group with its offsets and its dead letters. You cannot undo it.'),
+  ...countedDeletion(inInstance`groups/${group}`),
   async run(values) {
     await change('DELETE', inInstance`groups/${group}`, values);
     go(address('groups'));

@@ -1,5 +1,6 @@
 // A topic's newest messages, and the search for messages by key, tag, time, offset or id.
 import { get as getOnce, settled } from '../api.js';
+import { bodyFilter } from '../body-filter.js';
 import { column, messageKey, minor } from '../columns.js';
 import { field, valuesOf } from '../dialog.js';
 import { h } from '../dom.js';
@@ -13,16 +14,18 @@ import { t } from '../texts.js';
 const LIMIT = 200;
 
 export const title = () => t('Messages');
-export const inputs = ['topic', 'key', 'tag', 'since', 'until', 'queue', 'offset', 'before'];
+export const inputs = ['topic', 'key', 'tag', 'contains', 'since', 'until', 'queue', 'offset', 'before'];
 export const blank = { isWaiting: true };
 export const waitMs = () => Infinity; // a search reads the log, so only the visitor repeats it
 
+const searchPath = ({ topic }) => (topic ? inInstance`topics/${topic}/messages` : inInstance`messages`);
+
 export function load(get) {
-  const { topic, key, tag, since, until, queue, offset } = view.params;
+  const { topic, key, tag, contains, since, until, queue, offset } = view.params;
   if (!topic && !key) return Promise.resolve({});
-  const where = topic ? inInstance`topics/${topic}/messages` : inInstance`messages`;
+  const where = searchPath(view.params);
   if (topic && offset) return get(where, { queue, offset });
-  return getNewest(get, where, { key, tag, since, until, queue: topic && queue, limit: LIMIT });
+  return getNewest(get, where, { key, tag, contains, since, until, queue: topic && queue, limit: LIMIT });
 }
 
 export const messageTabs = () => [heading(title()), tabs(['messages', t('Search')], ['tail', t('Live tail')], ['transactions', t('Open transactions')])];
@@ -48,20 +51,21 @@ function searchForm() {
   const range = view.memory.range ?? (isAbsolute(params.since) || params.until ? 'between' : params.since?.replace('earliest', '') ?? '');
   const timeField = (name, label) => field({ name, label, type: 'datetime-local', step: 1, required: name === 'since', value: isAbsolute(params[name]) ? time(params[name]).replace(' ', 'T') : '' });
   function onsubmit(event) {
-    const { topic, key, tag, queue, offset, range: chosen, since, until } = valuesOf(event.target), utc = (local) => local && new Date(local).toISOString();
+    const { topic, key, tag, contains, queue, offset, range: chosen, since, until } = valuesOf(event.target), utc = (local) => local && new Date(local).toISOString();
     event.preventDefault();
     // An offset names one message, so the other filters do not apply to it.
-    go(address('messages', '', offset ? { topic, queue, offset } : { topic, key, tag, queue, since: chosen === 'between' ? utc(since) : chosen, until: utc(until) }));
+    go(address('messages', '', offset ? { topic, queue, offset } : { topic, key, tag, contains, queue, since: chosen === 'between' ? utc(since) : chosen, until: utc(until) }));
   }
   // The browser checks these rules before it submits, and points at the field that is missing.
   function onclick({ target: { form } }) {
-    const { key, tag, queue, offset } = valuesOf(form);
+    const { key, tag, contains, queue, offset } = valuesOf(form);
     form.elements.queue.required = Boolean(offset);
-    form.elements.topic.required = Boolean(queue || offset || (tag && !key));
+    form.elements.topic.required = Boolean(queue || offset || ((tag || contains) && !key));
   }
   const numberField = (name, label) => field({ name, label, value: params[name], inputmode: 'numeric', pattern: '\\s*\\d+\\s*' });
   return h('form#search.search', { onsubmit }, topicField({ placeholder: t('All topics') }), field({ name: 'key', label: t('Key'), value: params.key, placeholder: 'order-4711' }),
     field({ name: 'tag', label: t('Tag'), value: params.tag, placeholder: 'paid || shipped' }),
+    field({ name: 'contains', label: t('Body contains'), value: params.contains }),
     field({ name: 'range', label: t('Time'), value: range, options: [...ranges, ['between', t('Between two times')]], onchange: ({ target }) => { view.memory.range = target.value; redraw(); } }),
     range === 'between' && [timeField('since', t('From')), timeField('until', t('To'))],
     numberField('queue', t('Queue')), numberField('offset', t('Offset')), h('button.primary', { onclick }, t('Search')));
@@ -89,7 +93,8 @@ function results(found) {
   if (!found.messages) return empty(t('Find a message'), t('Give a topic to see its newest messages, or a key, or an id.'));
   const columns = messageColumns(), place = (name, title) => ({ name, title, isNumber: true, isMinor: true, format: (number) => number ?? DASH });
   if (view.params.topic) columns.splice(2, 1, { ...place('queue', t('Queue')), value: ({ liteTopic, queue }) => liteTopic ?? queue }, place('offset', t('Offset')));
-  return [olderNote(found), table({ id: 'messages', rows: found.messages, key: messageKey, columns, none: noMatch(found) })];
+  const { topic, key, tag, queue, offset } = view.params, deep = bodyFilter(found.messages, searchPath(view.params), topic && offset ? { queue } : { key, tag, queue: topic && queue });
+  return [olderNote(found), table({ id: 'messages', rows: found.messages, key: messageKey, columns, deep, none: noMatch(found) })];
 }
 
 export const render = (found) => [messageTabs(), h('section#forms.card.forms', null, searchForm(), idForm()), card('results', null, null, results(found))];

@@ -8,6 +8,7 @@ import { t, wordOf } from '../texts.js';
 
 export const ROLES = ['meta', 'storage', 'compute'];
 
+export const needsNoInstance = true;
 export const title = () => t('Nodes');
 
 // The API says how many segments still need repair. The progress is measured against the most that this page has seen.

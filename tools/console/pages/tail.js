@@ -1,4 +1,5 @@
 // The live tail: the messages that arrive in a topic while the page is open. It reads as no group, and so consumes nothing.
+import { bodyFilter } from '../body-filter.js';
 import { messageKey } from '../columns.js';
 import { valuesOf } from '../dialog.js';
 import { h } from '../dom.js';
@@ -48,7 +49,7 @@ export function render(messages) {
     card('results', null, null, !topic ? empty(t('Choose a topic'), t('New messages appear here as they arrive. No group loses a message by this.')) : [
       memory.hasSkipped && note(t('The topic gets more messages than this page can show, so some are left out.')),
       table({
-        id: 'messages', rows: messages, key: messageKey, columns: messageColumns(),
+        id: 'messages', rows: messages, key: messageKey, columns: messageColumns(), deep: bodyFilter(messages, inInstance`topics/${topic}/messages`),
         tools: [h('span.pill', { key: 'state', class: !memory.isPaused && !view.error && 'good' }, memory.isPaused ? t('paused') : t('showing the newest {n} at most', { n: count(KEPT) })),
           button(memory.isPaused ? t('Resume') : t('Pause'), toggle, { kind: 'small' })],
         none: empty(t('Waiting for messages'), t('Messages that are sent from now on appear here.')),

@@ -6,6 +6,7 @@ import { h } from '../dom.js';
 import { cap, count, duration, durationFlag, rate, size, time } from '../format.js';
 import { loadMirror, mirrorCard } from '../mirror.js';
 import { badge, button, card, empty, facts, heading, refusalOf, tile, tiles } from '../parts.js';
+import { countedDeletion, removedLine, shrinkingOf } from '../removal.js';
 import { address, go, inInstance, view } from '../router.js';
 import { table } from '../table.js';
 import { t, wordOf } from '../texts.js';
@@ -35,8 +36,9 @@ export const topicFields = (topic) => [
 function edit(topic) {
   const fields = topicFields(topic);
   ask({
-    title: t('Change {name}', { name: topic.topic }), action: t('Save'), fields,
-    async run(values) {
+    title: t('Change {name}', { name: topic.topic }), action: t('Save'), fields, confirm: topic.topic,
+    warn: (values) => shrinkingOf(inInstance`topics/${topic.topic}`, changedOf(values, fields)),
+    async run({ confirm, ...values }) {
       const changed = changedOf(values, fields);
       if (Object.keys(changed).length === 0) return t('Nothing was changed.');
       await change('PATCH', inInstance`topics/${topic.topic}`, changed);
@@ -47,12 +49,33 @@ function edit(topic) {
 
 const remove = ({ topic }) => ask({
   title: t('Delete {name}', { name: topic }), action: t('Delete'), confirm: topic, intro: t('This deletes the topic and all of its messages. You cannot undo it.'),
+  ...countedDeletion(inInstance`topics/${topic}`),
   async run(values) {
     await change('DELETE', inInstance`topics/${topic}`, values);
     go(address('topics'));
     return t('{name} is deleted.', { name: topic });
   },
 });
+
+// The purge gets the time of its preview, so it removes no message that has arrived since the count.
+function purge({ topic }) {
+  const post = (values) => change('POST', inInstance`topics/${topic}/purge`, values);
+  let before;
+  ask({
+    title: t('Purge {name}', { name: topic }), action: t('Purge'), confirm: topic, startsWithPreview: true,
+    intro: t('This removes stored messages, also those that a group has yet to receive. The topic stays. You cannot undo it.'),
+    fields: [{ name: 'which', label: t('Messages'), options: [['all', t('All stored messages')], ['older', t('Those stored before a time')]] },
+      { name: 'at', label: t('Time'), type: 'datetime-local', step: 1, required: true, when: ({ which }) => which === 'older' }],
+    async preview({ at }) {
+      const plan = await post({ before: at && new Date(at).toISOString(), dryRun: true }), spared = plan.sparedDelayed + plan.sparedTransactions;
+      ({ before } = plan);
+      return [removedLine({ removes: plan.removed, removesComplete: plan.complete }),
+        plan.newer > 0 && h('p', null, t('Newer messages that stay: {n}.', { n: count(plan.newer) })),
+        spared > 0 && h('p', null, t('Delayed messages and open transactions that stay: {n}.', { n: count(spared) }))];
+    },
+    run: async ({ confirm }) => t('Messages removed: {n}.', { n: count((await post({ before, confirm })).removed) }),
+  });
+}
 
 function propertiesOf(lines = '') {
   const pairs = lines.split('\n').filter((line) => line.trim() !== '').map((line) => /^([^=]+)=(.*)$/.exec(line));
@@ -97,6 +120,7 @@ export const render = (topic) => [
     h('a.button', { href: address('messages', '', { topic: topic.topic }) }, t('Messages')),
     h('a.button', { href: address('tail', '', { topic: topic.topic }) }, t('Live tail')),
     button(t('Change'), () => edit(topic), { refusal: refusalOf('update', topic) }),
+    button(t('Purge'), () => purge(topic), { kind: 'bad', refusal: refusalOf('delete', topic) }),
     button(t('Delete'), () => remove(topic), { kind: 'bad', refusal: refusalOf('delete', topic) })] }),
   tiles(tile('sent', t('Sent'), rate(topic.sendRate), t('messages a second')), tile('received', t('Received'), rate(topic.receiveRate), t('messages a second')),
     tile('messages', t('Messages'), count(topic.messages), t('stored now')), tile('stored', t('Size'), size(topic.storedBytes), t('estimated'))),

@@ -3,7 +3,8 @@ import { change } from '../api.js';
 import { column, minor } from '../columns.js';
 import { ask, changedOf, tell } from '../dialog.js';
 import { h } from '../dom.js';
-import { badge, button, card, empty, facts, heading, refusalOf, tabs } from '../parts.js';
+import { time } from '../format.js';
+import { badge, button, card, empty, facts, heading, note, refusalOf, roleWord, tabs } from '../parts.js';
 import { inInstance, view } from '../router.js';
 import { table } from '../table.js';
 import { t } from '../texts.js';
@@ -22,16 +23,23 @@ function showSecret({ accessKey, secretKey }) {
     facts([t('Access key'), h('code', null, accessKey)], [t('Secret key'), h('code#new-secret', null, secretKey)]), h('button', { type: 'button', onclick: copy }, t('Copy the secret key')));
 }
 
+const mayGiveRoles = () => ['owner', 'administrator'].includes(view.session.role);
+const mayGiveNetworks = () => ['operator', 'administrator'].includes(view.session.role);
+const roleOf = (user) => user?.role ?? 'none';
+
 const userFields = (user) => [
-  { name: 'admin', label: t('Admin'), type: 'checkbox', value: user?.admin ?? false, help: t('An admin user may create and change topics and groups.') },
-  view.session.isOperator && { name: 'from', label: t('Networks without credentials'), value: user && (user.from.join(',') || 'none'), placeholder: 'none',
+  mayGiveRoles() && { name: 'role', label: t('Role'), value: roleOf(user),
+    options: [['none', t('none: an application')], ['viewer', t('viewer: may only look')], ['owner', t('owner: may do everything in the instance')]] },
+  { name: 'admin', label: t('Admin'), type: 'checkbox', value: user?.admin ?? false, when: ({ role = roleOf(user) }) => role === 'none',
+    help: t('An admin user may create and change topics and groups.') },
+  mayGiveNetworks() && { name: 'from', label: t('Networks without credentials'), value: user && (user.from.join(',') || 'none'), placeholder: 'none',
     help: t('Clients without credentials in these networks act as this user, such as 10.0.0.0/8.') },
 ].filter(Boolean);
 
 const create = () => ask({
   title: t('Create user'), action: t('Create'), fields: [{ name: 'user', label: t('Access key'), required: true, help: t('Use letters, digits, underscores, hyphens and dots.') }, ...userFields()],
-  async run({ admin, ...values }) {
-    const user = await change('POST', inInstance`users`, { ...values, admin: admin || undefined });
+  async run({ admin, role, ...values }) {
+    const user = await change('POST', inInstance`users`, { ...values, admin: admin || undefined, role: role === 'none' ? undefined : role });
     if (!user.secretKey) throw new Error(t('The user {name} exists already.', { name: user.accessKey }));
     showSecret(user);
   },
@@ -42,17 +50,43 @@ function edit(user) {
   ask({
     title: t('Change {name}', { name: user.accessKey }), action: t('Save'), fields,
     async run(values) {
-      const changed = Object.entries(changedOf(view.session.isOperator ? { from: 'none', ...values } : values, fields));
-      for (const setting of changed) await change('PATCH', inInstance`users/${user.accessKey}`, Object.fromEntries([setting]));
-      return changed.length === 0 ? t('Nothing was changed.') : t('The change is saved.');
+      const changed = changedOf(mayGiveNetworks() ? { from: 'none', ...values } : values, fields);
+      if (Object.keys(changed).length === 0) return t('Nothing was changed.');
+      await change('PATCH', inInstance`users/${user.accessKey}`, changed);
+      return t('The change is saved.');
     },
   });
 }
 
-const rotate = (name) => ask({
-  title: t('Rotate the secret key of {name}', { name }), action: t('Rotate'), confirm: name, intro: t('The old secret key stops working. Clients need the new one.'),
-  run: async (values) => showSecret({ accessKey: name, ...await change('POST', inInstance`users/${name}/rotate`, values) }),
+const hasOldSecret = ({ oldSecretUntil }) => Date.parse(oldSecretUntil) > Date.now();
+const lastUseOf = ({ oldSecretLastUsed }) => (oldSecretLastUsed ? time(oldSecretLastUsed) : t('not since the rotation'));
+
+function rotate(user) {
+  const name = user.accessKey, hours = (n) => [`${n}h`, t('{n} h', { n })], days = (n) => [`${n}d`, t('{n} d', { n })];
+  ask({
+    title: t('Rotate the secret key of {name}', { name }), action: t('Rotate'), confirm: name,
+    intro: [t('Clients need the new secret key before the old one stops working.'), ' ', hasOldSecret(user) && t('The secret key that the last rotation has kept stops working at once.')],
+    fields: [{ name: 'keepOld', label: t('Keep the old secret key for'), options: [['', t('no time: it stops at once')], hours(1), hours(24), days(7), days(30), days(90)] }],
+    run: async (values) => showSecret({ accessKey: name, ...await change('POST', inInstance`users/${name}/rotate`, values) }),
+  });
+}
+
+const dropOld = (user) => ask({
+  title: t('End the old secret key of {name}', { name: user.accessKey }), action: t('End now'),
+  intro: t('Clients that still use it lose their access. Its last use: {time}.', { time: lastUseOf(user) }),
+  async run() {
+    await change('PATCH', inInstance`users/${user.accessKey}`, { dropOld: true });
+    return t('The change is saved.');
+  },
 });
+
+const oldSecretsCard = (users, small) => users.length > 0 && card('old-secrets-card', t('Old secret keys'), null,
+  note(t('These still work beside the new ones. End one when its clients have stopped using it.')),
+  table({
+    id: 'old-secrets', prefix: 'old', rows: users, key: ({ accessKey }) => accessKey, sort: 'accessKey',
+    columns: [{ name: 'accessKey', title: t('Access key'), kind: 'name' }, column.time('oldSecretUntil', t('Works until')),
+      { ...column.time('oldSecretLastUsed', t('Last used')), cell: lastUseOf }, { name: 'actions', isNumber: true, cell: (user) => small(t('End now'), () => dropOld(user), 'bad') }],
+  }));
 
 const remove = (name) => ask({
   title: t('Delete {name}', { name }), action: t('Delete'), confirm: name, intro: t('The clients of this user lose their access. You cannot undo it.'),
@@ -92,7 +126,10 @@ const revoke = ({ user, effect, resource, pattern, actions, from }) => ask({
   },
 });
 
-const rightsOf = ({ restricted, admin }) => (restricted ? t('only by its rules') : admin ? t('admin') : t('send and receive'));
+function rightsOf(user) {
+  if (roleOf(user) !== 'none') return roleWord(user.role);
+  return user.restricted ? t('only by its rules') : user.admin ? t('admin') : t('send and receive');
+}
 
 export function render([users, rules]) {
   const refusal = refusalOf(), small = (text, run, kind = '') => button(text, run, { kind: `small ${kind}`, refusal });
@@ -100,12 +137,13 @@ export function render([users, rules]) {
   return [userTabs([button(t('Grant access'), () => grant(users), { refusal }), button(t('Create user'), create, { kind: 'primary', refusal })]),
     card('all', null, null, table({
       id: 'users', rows: users, key: ({ accessKey }) => accessKey, sort: 'accessKey', pageRows: 10,
-      columns: [{ name: 'accessKey', title: t('Access key'), kind: 'name', format: (name) => h('b', null, name) }, { name: 'rights', title: t('Rights'), value: rightsOf, format: badge, isMinor: true },
+      columns: [{ name: 'accessKey', title: t('Access key'), kind: 'name', format: (name) => h('b', null, name) }, { name: 'rights', title: t('Rights'), value: rightsOf, format: badge },
         networks(t('Networks without credentials')), minor(column.time('created', t('Created'))),
-        { name: 'actions', isNumber: true, cell: (user) => h('div.actions', null, small(t('Change'), () => edit(user)), small(t('Rotate'), () => rotate(user.accessKey)),
+        { name: 'actions', isNumber: true, cell: (user) => h('div.actions', null, small(t('Change'), () => edit(user)), small(t('Rotate'), () => rotate(user)),
           small(t('Delete'), () => remove(user.accessKey), 'bad')) }],
       none: empty(t('There are no users yet'), t('Create a user for each application.')),
     })),
+    oldSecretsCard(users.filter(hasOldSecret), small),
     card('rules-card', t('Access rules'), null, table({
       id: 'rules', prefix: 'rules', rows: rules, key: (rule) => JSON.stringify(rule), sort: 'user',
       columns: [{ name: 'user', title: t('User'), kind: 'name' },

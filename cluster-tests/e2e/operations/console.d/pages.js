@@ -6,6 +6,7 @@ const { joinClassic, startConsumer } = require('./clients');
 const { checkPauseAndFindings, checkQueuesAndProducers } = require('./groups');
 const { bin, check, clear, client, dir, read, restartWithHttps, run, scratch, secure, soon, start, tidectl, told, visitorOf } = require('./harness');
 const { checkAuditPages, checkLastingLogin } = require('./login');
+const { checkBodyFilter, checkInstanceLife, checkPhone, checkProxy } = require('./self-service');
 
 const SOURCES = `${__dirname}/../../../../tools/console`;
 const MARKUP = '"><img id=in src=in onerror=window.ran=1>', HOSTILE = `${MARKUP}\u202egpj.exe`, HOSTILE_SHOWN = /"><img id=in src=in onerror=window\.ran=1>\\u202egpj\.exe/;
@@ -178,7 +179,24 @@ async function checkDeadLetters() {
   await click('dialog [name=includeHandled]');
   await submit({ typed: 'mailer' });
   await shows('#toast', /resent: 2\./);
-  assert.deepEqual([await first, await consumer.next()].map(({ messageId }) => messageId).sort(), ids);
+  const again = [await first, await consumer.next()];
+  assert.deepEqual(again.map(({ messageId }) => messageId).sort(), ids);
+
+  for (const message of again) await consumer.ack(message);
+  const more = ['three', 'four', `${'x'.repeat(3000)} five`].map((body) => send('mails', body));
+  for (const message of [await consumer.next(), await consumer.next(), await consumer.next()]) await consumer.fail(message);
+  const next = consumer.next();
+  await refreshed('#letters tbody', /(Unhandled.*){3}/s);
+  for (const word of ['three', 'five']) {
+    await browser.fill('#letters input', word);
+    await shows('#letters tbody', word === 'five' ? /^(?!.*three).*xxx/s : /^(?!.*xxx).*three/s);
+    await click('#letters input.pick');
+  }
+  await checkPhone(browser, 'dead-letters');
+  await click('#letters button', 'Resend 2');
+  await submit();
+  await shows('#toast', /resent: 2\./);
+  assert.deepEqual([await next, await consumer.next()].map(({ messageId }) => messageId).sort(), [more[0], more[2]].sort());
 }
 
 async function checkMessages() {
@@ -360,25 +378,30 @@ async function checkKeyboard() {
   await shows('h1', /^typed$/);
 }
 
+async function checkPagesFit(language, pattern) {
+  const [{ messageId }] = told('message', 'query', '--key', 'order-4711').messages;
+  for (const page of ['start', 'overview', 'topics', 'topics/orders', 'groups', 'groups/shipping', 'messages?key=order-4711', `messages/${messageId}`, 'tail', 'transactions',
+    'dead-letters', 'dead-letters/mailer', 'nodes', 'users', 'audit', 'capacity', 'bills', 'instance', 'instances']) {
+    await browser.become(375, 'light');
+    await visit(`#/default/${page}`, 'main:not(:has(#loading)) .card', pattern);
+    assert.doesNotMatch(await browser.text('main'), /undefined|NaN|null(?! &&)|\[object/, page);
+    assert.deepEqual(await browser.value(`[document.documentElement.scrollWidth, [...document.querySelectorAll('input, select, button, a')]
+      .filter((one) => !one.labels?.length && !one.ariaLabel && !one.textContent).length]`), [375, 0], `${page} is too wide, or a control has no label`);
+    await browser.become(1280, 'light');
+    await checkPhone(browser, `${language}-${page.replace('?', '-list?').replace('/', '-one?').split('?')[0]}`);
+  }
+}
+
 async function checkLooks() {
   const background = () => browser.value('getComputedStyle(document.body).backgroundColor'), light = await background();
+  await checkPagesFit('en', /[a-z]/);
   await browser.fill('#language', 'zh-CN');
   await browser.fill('#theme', 'dark');
-  await browser.become(375, 'light');
   await browser.load(`${base}/`);
   await shows('h1', /概览/);
   assert.notEqual(await background(), light);
-  const [{ messageId }] = told('message', 'query', '--key', 'order-4711').messages;
-  for (const page of ['overview', 'topics', 'topics/orders', 'groups', 'groups/shipping', 'messages?key=order-4711', `messages/${messageId}`, 'tail', 'transactions',
-    'dead-letters', 'dead-letters/mailer', 'nodes', 'users', 'audit', 'capacity', 'bills']) {
-    await visit(`#/default/${page}`, 'main:not(:has(#loading)) .card', /\p{Script=Han}/u);
-    assert.doesNotMatch(await browser.text('main'), /undefined|NaN|null|\[object/, page);
-    assert.deepEqual(await browser.value(`[document.documentElement.scrollWidth, [...document.querySelectorAll('input, select, button, a')]
-      .filter((one) => !one.labels?.length && !one.ariaLabel && !one.textContent).length]`), [375, 0], `${page} is too wide, or a control has no label`);
-    await browser.picture(`phone-${page.replace(/\W.*/, '-one')}`);
-  }
+  await checkPagesFit('zh', /\p{Script=Han}/u);
   await browser.value('localStorage.clear()');
-  await browser.become(1280, 'light');
 }
 
 async function checkNodes() {
@@ -476,6 +499,7 @@ run(async (opened) => {
   await fullStep('Dead letters: they are marked as handled, and resent', checkDeadLetters);
   await fullStep('Messages: a binary body of 4 MiB is found by time and id, shown and downloaded', checkMessages);
   await step('Messages: the newest come first, and older ones are found by page, tag and offset', checkNewest);
+  await step('Messages: the filter searches whole bodies, and what removes messages counts them first', () => checkBodyFilter(browser));
   await fullStep('Messages: the live tail loses nothing in a pause', checkTail);
   await step('A message: a search that ran out of time is continued', checkSearchFurther);
   await fullStep('A message: a delayed one is recalled, and transactions are resolved', checkRecallAndResolve);
@@ -486,11 +510,13 @@ run(async (opened) => {
   await step('a group is paused, and its finding is grouped with an equal one and links to it', () => checkPauseAndFindings(browser));
   await fullStep('Capacity and bill: hours, totals and the CSV file', checkBills);
   await fullStep('the keyboard alone creates a group', checkKeyboard);
-  await fullStep('every page fits a phone, in Chinese and in the dark', checkLooks);
+  await fullStep('every page fits a phone, in English, and in Chinese in the dark', checkLooks);
   await fullStep('a mirror shows its source, runner and lag, and when it has stopped or is switched', checkMirror);
   await restartWithHttps('meta-1', (word) => !word.includes('open-changes'));
   await step('a tenant logs in over https, and sees and does only what its rules allow', () => checkTenant(secret));
   await step('a login lasts without its secret, and a form outlives its end', () => checkLastingLogin(browser));
+  await fullStep('an instance is created, used by its owner and a viewer, and deleted', () => checkInstanceLife(browser));
+  await step('behind a login proxy, a person has a role in each instance, and logs out there', () => checkProxy(browser));
   await fullStep('an admin that rotates its own secret is logged out, and still gets to see the new one', checkOwnRotation);
   await step('without a login, changes are disabled with the reason', checkWithoutChanges);
   await fullStep('Nodes: every role is shown, and so is a lost node with its remedy', checkNodes);
