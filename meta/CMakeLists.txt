@@ -48,6 +48,7 @@ tide_library(tide_console
 tide_test(console_tests
     SOURCES console/tests/*.c health/core/tests/*.c capacity/core/tests/*.c tests/meta_fixture.c USES tide_console tide_env_sim)
 tide_fuzz(fuzz_console SOURCES fuzz/fuzz_console.c CORPUS fuzz/corpus_console USES tide_console)
+tide_fuzz(fuzz_oidc SOURCES fuzz/fuzz_oidc.c CORPUS fuzz/corpus_oidc USES tide_console)
 
 tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program)
 

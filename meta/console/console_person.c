@@ -135,6 +135,11 @@ static void on_unverified(struct console *console, struct http_admin_request *re
     else if (status == STATUS_NOT_FOUND && (!request->is_repeated || console->issuer.set == NULL))
         refuse(console, request, "-", CONSOLE_UNAVAILABLE,
             "this metadata node cannot get the issuer's keys now, so it cannot check the token");
+    else if (status == STATUS_NOT_FOUND && console->issuer.failed_count > 0)
+        refuse(console, request, "-", CONSOLE_UNAUTHORIZED,
+            "the token is not signed by a known key, and this metadata node cannot get the "
+            "issuer's "
+            "current keys");
     else
         refuse(console, request, "-", CONSOLE_UNAUTHORIZED, why);
 }

@@ -6,8 +6,12 @@
 
 #define BODY_BYTES_MAX (256u << 10)
 
-/* Whoever can change the keys on their way can log in as anyone. */
-static bool is_safe(const char *url)
+static bool is_https(const char *url)
+{
+    return strncmp(url, "https://", strlen("https://")) == 0;
+}
+
+static bool is_local(const char *url)
 {
     static const char *const local[] = { "http://127.0.0.1", "http://localhost", "http://[::1]" };
 
@@ -18,7 +22,14 @@ static bool is_safe(const char *url)
         rest += *rest == ':' ? 1 + strspn(rest + 1, "0123456789") : 0;
         return *rest == 0 || *rest == '/';
     }
-    return strncmp(url, "https://", 8) == 0;
+    return false;
+}
+
+/* Whoever can change the keys on their way can log in as anyone. So only an issuer on this machine
+ * may do without TLS, and only for URLs of this machine. */
+static bool is_safe(const struct meta_config *config, const char *url)
+{
+    return is_https(url) || (is_local(config->oidc_issuer) && is_local(url));
 }
 
 const char *oidc_keys_check(const struct meta_config *config)
@@ -27,7 +38,7 @@ const char *oidc_keys_check(const struct meta_config *config)
         return config->oidc_audience[0] == 0 && config->oidc_roles[0] == 0
                    ? NULL
                    : "--oidc-audience and --oidc-roles need --oidc-issuer";
-    if (!is_safe(config->oidc_issuer))
+    if (!is_safe(config, config->oidc_issuer))
         return "--oidc-issuer: the URL must begin with https://, unless its host is localhost";
     if (config->https[0] == 0 || config->oidc_audience[0] == 0 || config->oidc_roles[0] == 0)
         return "--oidc-issuer needs --https, --oidc-audience and --oidc-roles";
@@ -43,7 +54,7 @@ static void attempt_end(struct oidc_keys *keys, const char *why)
                        : why != NULL   ? OIDC_KEYS_RETRY_MS
                                        : OIDC_KEYS_REFRESH_MS;
 
-    if (why == NULL && keys->failed_count > 0)
+    if (why == NULL && (keys->begun_count == 1 || keys->failed_count > 0))
         LOG_EVENT(keys->env, LOG_INFO, "oidc.keys_fetched", "failures=%llu",
             (unsigned long long)keys->failed_count);
     uint64_t count = keys->failed_count = why == NULL ? 0 : keys->failed_count + 1;
@@ -118,8 +129,9 @@ static void on_discovered(struct env_req *req)
         return;
     const char *url = json_get_text(document, "jwks_uri", "");
     if (strcmp(json_get_text(document, "issuer", ""), keys->config->oidc_issuer) != 0)
-        attempt_end(keys, "the issuer calls itself otherwise: --oidc-issuer must match exactly");
-    else if (!is_safe(url) || !text_copy(keys->url, sizeof(keys->url), bytes_from_text(url)))
+        attempt_end(keys, "--oidc-issuer differs from the issuer in the discovery document");
+    else if (!is_safe(keys->config, url) ||
+             !text_copy(keys->url, sizeof(keys->url), bytes_from_text(url)))
         attempt_end(keys, "the issuer names no key set with an https URL");
     else
         get(keys, on_set);

@@ -14,10 +14,10 @@ struct entry {
 static bool cut(struct bytes text, char mark, struct bytes *head, struct bytes *tail)
 {
     for (size_t i = text.size_bytes; i-- > 0;) {
-        if (text.base[i] != mark)
+        if (text.base[i] != (uint8_t)mark)
             continue;
-        *head = text_trim(bytes_make(text.base, i));
-        *tail = text_trim(bytes_after(text, i + 1));
+        *head = bytes_make(text.base, i);
+        *tail = bytes_after(text, i + 1);
         return true;
     }
     return false;
@@ -29,29 +29,37 @@ static bool role_parse(struct bytes text, struct oidc_grant *out)
     if (!cut(text, ':', &out->instance, &text))
         return out->cluster_role == CLUSTER_ROLE_VIEWER ||
                out->cluster_role == CLUSTER_ROLE_ADMINISTRATOR;
-    out->role = access_role_of(text);
+    out->instance = text_trim(out->instance);
+    out->role = access_role_of(text_trim(text));
     return out->role != ACCESS_ROLE_NONE &&
            (bytes_equal_text(out->instance, "*") || name_rule_instance(out->instance) == NULL);
 }
 
-/* A misspelt role must not become a part of the next entry's group. So each part of a name with
- * commas must look like one of LDAP: a short word of letters, and an equal sign. */
-static bool is_group(struct bytes group)
+static bool is_ldap_attribute(struct bytes name)
 {
     static const char *const attributes[] = { "cn", "ou", "dc", "o", "c", "l", "st", "uid" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(attributes); i++) {
+        if (text_equal_any_case(text_trim(name), attributes[i]))
+            return true;
+    }
+    return false;
+}
+
+/* A misspelt role or a missing comma must not join two entries into one. So a name with a comma or
+ * an equal sign must be one of LDAP. `after` is the text behind the role, because the beginning of
+ * "cn=administrator,ou=groups=viewer" is no entry for a group "cn". */
+static bool is_group(struct bytes group, const char *after)
+{
     struct bytes part, name, value;
 
-    if (memchr(group.base, ',', group.size_bytes) == NULL)
+    if (is_ldap_attribute(group) && after[0] == ',')
+        return !is_ldap_attribute(bytes_make(after + 1, strcspn(after + 1, "=")));
+    if (!cut(group, ',', &name, &value) && !cut(group, '=', &name, &value))
         return group.size_bytes > 0;
     for (bool has_more = true; has_more;) {
-        bool is_known = false;
-
         has_more = cut(group, ',', &group, &part);
-        if (!cut(has_more ? part : group, '=', &name, &value))
-            return false;
-        for (size_t i = 0; i < ARRAY_COUNT(attributes); i++)
-            is_known |= text_equal_any_case(name, attributes[i]);
-        if (!is_known)
+        if (!cut(has_more ? part : group, '=', &name, &value) || !is_ldap_attribute(name))
             return false;
     }
     return true;
@@ -66,11 +74,12 @@ static bool entry_next(const char **rest, struct entry *out)
     for (size_t size_bytes = 0; (*rest)[size_bytes] != 0;) {
         size_bytes += 1 + strcspn(*rest + size_bytes + 1, ",");
         if (!cut(bytes_make(*rest, size_bytes), '=', &group, &role) ||
-            !role_parse(role, &out->grant))
+            !role_parse(text_trim(role), &out->grant) ||
+            !is_group(text_trim(group), *rest + size_bytes))
             continue;
-        out->prefix = group;
-        out->has_star = cut(group, '*', &out->prefix, &out->suffix);
-        if (!is_group(group) || out->has_star != bytes_equal_text(out->grant.instance, "*") ||
+        out->prefix = text_trim(group);
+        out->has_star = cut(out->prefix, '*', &out->prefix, &out->suffix);
+        if (out->has_star != bytes_equal_text(out->grant.instance, "*") ||
             memchr(out->prefix.base, '*', out->prefix.size_bytes) != NULL)
             return false;
         *rest += size_bytes;

@@ -1,5 +1,8 @@
 /* See oidc_token.h. The token's header chooses only among the issuer's public keys. It never
- * supplies a key, and cannot choose an algorithm with a shared secret, or none. */
+ * supplies a key, and cannot choose an algorithm with a shared secret, or none.
+ *
+ * cjose 0.6.2 aborts the process on some invalid Base64. So it gets only texts that have been
+ * decoded here, and only a signature that has the size of the key's signatures. */
 #include "meta/console/oidc/oidc_token.h"
 
 #include <cjose/cjose.h>
@@ -7,6 +10,8 @@
 #include "base/text.h"
 
 #define KEYS_TRIED_MAX   4u
+#define RSA_BYTES_MIN    256u  /* RFC 7518 requires 2,048 bits. */
+#define NUMBER_BYTES_MAX 1025u /* 8,192 bits, and a leading zero */
 #define REFUSE(sentence) (*why = (sentence), STATUS_UNAUTHENTICATED)
 
 bool oidc_token_is_one(const char *text)
@@ -55,9 +60,53 @@ static bool may_have_signed(const struct json_value *key, const struct json_valu
            (id == NULL || strcmp(json_get_text(key, "kid", ""), id) == 0);
 }
 
-static bool is_signed_by(struct mem *mem, const char *text, const struct json_value *key)
+/* Copies a number of a key, without the padding that some issuers add. Returns its size without
+ * leading zeros, or 0 if it is invalid. */
+static size_t number_copy(const struct json_value *key, const char *name, struct json_value *copy)
 {
-    char *encoded = json_print(mem, key, JSON_STYLE_WIRE);
+    const char *text = json_get_text(key, name, "");
+    struct bytes digits = bytes_make(text, strcspn(text, "="));
+    uint8_t number[NUMBER_BYTES_MAX];
+    size_t size_bytes = sizeof(number), zero_count = 0;
+
+    if (text_parse_base64_url(digits, number, &size_bytes) != STATUS_OK)
+        return 0;
+    json_put_bytes(copy, name, digits);
+    while (zero_count < size_bytes && number[zero_count] == 0)
+        zero_count++;
+    return size_bytes - zero_count;
+}
+
+/* Copies a key's public members. Returns the size of its signatures, or 0 if it is unusable. */
+static size_t key_copy(const struct json_value *key, struct json_value *copy)
+{
+    const char *type = json_get_text(key, "kty", ""), *curve = json_get_text(key, "crv", "");
+
+    json_put_text(copy, "kty", type);
+    if (strcmp(type, "RSA") == 0) {
+        size_t size_bytes = number_copy(key, "n", copy);
+
+        return size_bytes >= RSA_BYTES_MIN && number_copy(key, "e", copy) > 0 ? size_bytes : 0;
+    }
+    json_put_text(copy, "crv", curve);
+    if (number_copy(key, "x", copy) == 0 || number_copy(key, "y", copy) == 0)
+        return 0;
+    return strcmp(curve, "P-256") == 0   ? 64
+           : strcmp(curve, "P-384") == 0 ? 96
+           : strcmp(curve, "P-521") == 0 ? 132
+                                         : 0;
+}
+
+static bool is_signed_by(
+    struct mem *mem, const char *text, size_t signature_bytes, const struct json_value *key)
+{
+    struct json_value *copy = json_make_object();
+    char *encoded =
+        key_copy(key, copy) == signature_bytes ? json_print(mem, copy, JSON_STYLE_WIRE) : NULL;
+
+    json_release(copy);
+    if (encoded == NULL)
+        return false;
     cjose_jwk_t *jwk = cjose_jwk_import(encoded, strlen(encoded), NULL);
     cjose_jws_t *jws = jwk == NULL ? NULL : cjose_jws_import(text, strlen(text), NULL);
     bool is_signed = jws != NULL && cjose_jws_verify(jws, jwk, NULL);
@@ -73,16 +122,21 @@ static bool is_signed_by(struct mem *mem, const char *text, const struct json_va
 static enum status signature_check(struct mem *mem, const char *text,
     const struct json_value *header, const struct json_value *keys, const char **why)
 {
+    struct bytes digits = bytes_from_text(strchr(strchr(text, '.') + 1, '.') + 1);
+    uint8_t signature[NUMBER_BYTES_MAX];
+    size_t size_bytes = sizeof(signature);
     uint32_t tried_count = 0;
 
     if (key_type_of(json_get_text(header, "alg", "")) == NULL)
         return REFUSE("the token is not signed with RSA or ECDSA");
     if (json_get(header, "crit") != NULL)
         return REFUSE("the token needs an extension that is not supported");
+    if (text_parse_base64_url(digits, signature, &size_bytes) != STATUS_OK || size_bytes == 0)
+        return REFUSE("the token's signature cannot be read");
     for (size_t i = 0; i < json_count(keys) && tried_count < KEYS_TRIED_MAX; i++) {
         if (!may_have_signed(json_at(keys, i), header))
             continue;
-        if (is_signed_by(mem, text, json_at(keys, i)))
+        if (is_signed_by(mem, text, size_bytes, json_at(keys, i)))
             return STATUS_OK;
         tried_count++;
     }
@@ -153,15 +207,21 @@ const struct json_value *oidc_token_claim(const struct json_value *claims, const
     return json_get(claims, name);
 }
 
+/* A person could have typed another person's address. Some issuers send the claim as a text. */
+static bool is_email_unverified(const struct json_value *claims)
+{
+    return !json_get_bool(claims, "email_verified", true) ||
+           strcmp(json_get_text(claims, "email_verified", "true"), "true") != 0;
+}
+
 void oidc_token_name(
     const struct json_value *claims, const char *claim, char *out, size_t out_bytes)
 {
     const char *name = json_as_text(oidc_token_claim(claims, claim));
     size_t used = 0;
 
-    /* A person could have typed somebody else's address. */
     if (name == NULL || name[0] == 0 ||
-        (strcmp(claim, "email") == 0 && !json_get_bool(claims, "email_verified", true)))
+        (strcmp(claim, "email") == 0 && is_email_unverified(claims)))
         name = json_get_text(claims, "sub", "");
     for (struct bytes rest = bytes_from_text(name); rest.size_bytes > 0 && used + 5 < out_bytes;) {
         size_t size_bytes = text_utf8_size(rest);
