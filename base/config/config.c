@@ -73,7 +73,7 @@ static struct bytes take_run(struct bytes *text, const char *characters)
 }
 
 /* Takes "90", "1.5h" or "30 m" from the beginning of *text. A unit may have any case, except that
- * "M" is no minute, because it could mean a month. */
+ * "m" is only a minute and "M" only a megabyte: they could also mean a thousandth and a month. */
 static enum status take_amount(
     struct bytes *text, const struct unit *units, size_t unit_count, uint64_t *out)
 {
@@ -94,7 +94,7 @@ static enum status take_amount(
     struct bytes name = take_run(text, "bdeghikmstwBDEGHIKMSTW");
     for (size_t i = 0; i < unit_count && (name.size_bytes > 0 || blanks.size_bytes == 0); i++) {
         if (!text_equal_any_case(name, units[i].name) ||
-            (units == durations && bytes_equal_text(name, "M")))
+            bytes_equal_text(name, units == durations ? "M" : "m"))
             continue;
         fraction *= units[i].factor;
         return fraction % scale != 0 || __builtin_mul_overflow(number, units[i].factor, &number) ||

@@ -133,13 +133,14 @@ Test(access_rule, texts_are_canonical)
 Test(access_rule, invalid_input_is_rejected)
 {
     static const char *const patterns[] = { "", "a*b", "**", "a b", "%DLQ%g", "%RETRY%*" };
-    static const char *const lists[] = { "", "pub,", "publish", "PUB" };
+    static const char *const lists[] = { "", "pub,", "publish" };
     unsigned actions;
 
     for (unsigned i = 0; i < ARRAY_COUNT(patterns); i++)
         cr_expect_not_null(access_pattern_fault(ACCESS_TOPIC, bytes_from_text(patterns[i])));
     for (unsigned i = 0; i < ARRAY_COUNT(lists); i++)
         cr_expect_eq(access_actions_parse(lists[i], &actions), STATUS_INVALID, "%s", lists[i]);
+    cr_expect(access_actions_parse("PUB", &actions) == STATUS_OK && actions == ACCESS_PUB);
     add(false, ACCESS_TOPIC, "*", ACCESS_PUB, "none");
     size_t first_bytes = policy.rules.size_bytes;
     add(true, ACCESS_TOPIC, "t", ACCESS_PUB, "10.0.0.0/8");

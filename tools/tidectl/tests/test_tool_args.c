@@ -116,7 +116,7 @@ Test(tool_args, refuses)
         { { "--count", "-1" }, "--count: -1 is not a number of 0 or more" },
         { { "--count=18446744073709551616" }, "--count: 18446744073709551616 is not a number" },
         { { "--count=" }, "--count: \"\" is not a number" },
-        { { "--size", "64KB" }, "--size: 64KB is not a size like 512, 64KiB or 1GiB" },
+        { { "--size", "64KX" }, "--size: 64KX is not a size like 512, 64KiB or 1GiB" },
         { { "--wait", "5" }, "--wait: 5 is not a duration like 250ms, 90s, 15m or 72h" },
         { { "--name", "a", "--name", "b" }, "--name is given twice" },
         { { "--ack=maybe" }, "--ack must be true or false" },
