@@ -30,7 +30,7 @@ static void wrong(struct sim_secrets *secrets, const char *format, ...)
 
 static const char *verdict(const struct sim_secrets *secrets)
 {
-    return secrets->why[0] == 0 ? NULL : secrets->why;
+    return secrets->why[0] == 0 ? secrets->rotation.why : secrets->why;
 }
 
 static void wait_ms(struct sim_world *world, uint64_t ms)
@@ -207,6 +207,7 @@ static void check_view(struct sim_secrets *secrets, const struct sim_node *node)
 {
     char name[SIM_SECRETS_BYTES];
 
+    sim_rotation_check_view(&secrets->rotation, node);
     for (uint32_t i = 0; i < SIM_SECRETS_USERS; i++) {
         if (secrets->secrets[i][0] == 0)
             continue;
@@ -413,6 +414,7 @@ const char *sim_secrets_begin(struct sim_secrets *secrets, struct sim_operator *
     on_timer(&secrets->timer);
     if (!secrets->is_sealing)
         upgrade(secrets);
+    sim_rotation_begin(&secrets->rotation, op);
     return verdict(secrets);
 }
 
@@ -422,8 +424,12 @@ const char *sim_secrets_settle(struct sim_secrets *secrets)
         return NULL;
     struct sim_world *world = secrets->op->world;
     secrets->is_stopped = true;
-    for (uint32_t ms = 0; secrets->is_calling && ms < PATIENCE_MS; ms += 10)
+    for (uint32_t ms = 0;
+        (!sim_rotation_stop(&secrets->rotation) || secrets->is_calling) && ms < PATIENCE_MS;
+        ms += 10)
         wait_ms(world, 10);
+    if (!sim_rotation_stop(&secrets->rotation))
+        wrong(secrets, "a rotation gets no answer after the heal");
     if (secrets->is_calling)
         wrong(secrets, "%s gets no secret after the heal: %s", secrets->name,
             status_name(secrets->call.status));
@@ -453,6 +459,7 @@ const char *sim_secrets_end(struct sim_secrets *secrets)
             disconnect(world, secrets->thief[i]);
     }
     env_timer_stop(world->operator_env, &secrets->timer);
+    sim_rotation_end(&secrets->rotation);
     if (secrets->thief_tls != NULL)
         tls_context_destroy(secrets->thief_tls);
     return verdict(secrets);

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_operator.h"
+#include "cluster-tests/sim/scenarios/cluster/sim_rotation.h"
 
 #define SIM_SECRETS_USERS 96 /* more than one command seals */
 #define SIM_SECRETS_BYTES 24
@@ -23,6 +24,7 @@ struct sim_secrets {
     uint32_t user, serial;
     char name[SIM_SECRETS_BYTES], given[SIM_SECRETS_BYTES]; /* of the call */
     char secrets[SIM_SECRETS_USERS][SIM_SECRETS_BYTES];     /* answered; empty: no such user */
+    struct sim_rotation rotation;
     uint64_t checked_fingerprint;
     struct tls_context *thief_tls;
     struct rpc_client *thief[SIM_NODES_OF_CLUSTER];
