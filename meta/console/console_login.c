@@ -233,7 +233,9 @@ bool console_login_admit(
     if (request->bearer != NULL) {
         bool is_admitted = bearer_admit(console, request, out);
 
-        console_access_charge(&console->debts, out->debtor, now_ms, CONSOLE_REQUEST_MS);
+        /* A person whose requests are refused for their number must be able to recover. */
+        if (console_access_is_heard(&console->debts, out->debtor, now_ms))
+            console_access_charge(&console->debts, out->debtor, now_ms, CONSOLE_REQUEST_MS);
         return is_admitted;
     }
     bool fits = has_login && secret_fits(console, request, out);

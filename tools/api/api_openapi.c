@@ -40,8 +40,8 @@ static struct json_value *reference(const char *name)
     return with_text("$ref", text);
 }
 
-#define DURATION_PATTERN "^([0-9]+(\\.[0-9]+)? ?(ms|s|m|h|d|w) ?)+$"
-#define SIZE_PATTERN     "^[0-9]+(\\.[0-9]+)? ?([KMGT]i?B?|B)?$"
+#define DURATION_PATTERN "^([0-9]+(\\.[0-9]+)? ?(ms|s|m|h|d))+$"
+#define SIZE_PATTERN     "^[0-9]+(\\.[0-9]+)?( ?([kKMGT]i?B?|B))?$"
 
 static void put_limits(
     struct json_value *schema, const struct api_parameter *parameter, const struct admin_flag *flag)

@@ -1,6 +1,7 @@
 /* See port_fixture.h. */
 #include "meta/console/tests/port_fixture.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 
 struct port_fixture port_fixture;
@@ -33,4 +34,10 @@ void http_admin_arguments(
 {
     for (const char *const *at = port_fixture.query; at != NULL && *at != NULL; at += 2)
         visit(bytes_from_text(at[0]), bytes_from_text(at[1]), context);
+}
+
+/* Only a request that waits for an issuer's keys is repeated, and these tests have no issuer. */
+void http_admin_repeat(UNUSED struct http_admin_request *request)
+{
+    ASSERT(false);
 }

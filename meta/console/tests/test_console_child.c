@@ -143,7 +143,8 @@ Test(console_child, the_child_learns_the_request_and_its_sender)
     port_fixture.query = (const char *const[]){ "key", "a\"\n", NULL };
     cr_assert_eq(ask(request), WAITS);
     cr_expect_str_eq(input, "{\"method\":\"POST\",\"path\":\"" TOPICS "/a%25%7Cb\",\"query\":{"
-                            "\"key\":\"a\\\"\\n\"},\"user\":\"AK0\",\"actor\":\"AK0\",\"peer\":"
+                            "\"key\":\"a\\\"\\n\"},\"user\":\"AK0\",\"actor\":\"AK0\","
+                            "\"role\":null,\"instance\":\"\",\"peer\":"
                             "\"127.0.0.1\"}\n{\"user\":\"\"}");
     cr_expect_str_eq(arguments, "tidectl dev console-api --meta m:9701 --tls /tls ");
     cr_expect_eq(end_child(STATUS_OK, "{\"status\":201,\"filename\":\"a.bin\"}\nbody", 12), 201);
@@ -152,7 +153,8 @@ Test(console_child, the_child_learns_the_request_and_its_sender)
     cr_expect_not_null(strstr(port_fixture.headers, "attachment; filename=\"a.bin\"\n"));
     cr_expect_not_null(strstr(port_fixture.headers, "Content-Security-Policy: default-src"));
     cr_assert_eq(ask(of_page("GET", TOPICS, "@operator")), WAITS);
-    cr_expect_not_null(strstr(input, "\"user\":\"\",\"actor\":\"@operator\""));
+    cr_expect_not_null(
+        strstr(input, "\"user\":\"\",\"actor\":\"@operator\",\"role\":\"operator\""));
     cr_assert_eq(ask(of_page("GET", TOPICS, NULL)), WAITS);
     cr_expect_not_null(strstr(input, "\"user\":\"\",\"actor\":\"@local\""));
 
@@ -165,7 +167,7 @@ Test(console_child, the_child_learns_the_request_and_its_sender)
     cr_expect_eq(ask(of_page("GET", TOPICS, "nobody")), 401);
     cr_expect_eq(ask(of_page("GET", "/topics", NULL)), 404);
     cr_expect_eq(ask(of_page("GET", "/api/v1/instances/%ff/bill", NULL)), 404);
-    cr_expect_eq(ask(of_page("DELETE", "/api/v1/instances", "@operator")), 405);
+    cr_expect_eq(ask(of_page("DELETE", "/api/v1/cluster", "@operator")), 405);
     cr_expect_eq(started_count, 3);
 }
 
@@ -233,9 +235,11 @@ Test(console_child, settings_decide_who_may_change)
 {
     cr_expect(ask(of_page("DELETE", TOPICS, NULL)) == 403 && says("require a login"));
     cr_assert_eq(ask(of_page("GET", "/api/v1/session", NULL)), 200);
-    cr_expect(says("{\"user\":null,\"isOperator\":true,\"instance\":null,\"mayChange\":false,"));
+    cr_expect(says("{\"user\":null,\"isOperator\":true,\"role\":\"operator\",\"isPerson\":false,"
+                   "\"instance\":null,\"mayChange\":false,"));
     cr_assert_eq(ask(of_page("GET", "/api/v1/session", "AK1")), 200);
-    cr_expect_str_eq(port_fixture.body, "{\"user\":\"AK1\",\"isOperator\":false,\"instance\":"
+    cr_expect_str_eq(port_fixture.body, "{\"user\":\"AK1\",\"isOperator\":false,\"role\":null,"
+                                        "\"isPerson\":false,\"instance\":"
                                         "\"second\",\"mayChange\":true,\"why\":null}");
     fixture.config.console_open_changes = true;
     cr_expect_eq(ask(of_page("DELETE", TOPICS, NULL)), WAITS);

@@ -131,7 +131,8 @@ int admin_removal_check_none(struct admin *admin, const struct admin_removal *su
 
     if (sum->count > 0)
         return admin_fail(admin, ADMIN_CONFLICT, what, NULL,
-            "it has %s messages, so it was not deleted", admin_removal_text(sum, text));
+            "it has %s message%s, so it was not deleted", admin_removal_text(sum, text),
+            sum->count == 1 ? "" : "s");
     if (sum->is_partial)
         return admin_fail(admin, ADMIN_UNREACHABLE, what,
             "run `tidectl cluster health` to find the cause",

@@ -39,6 +39,7 @@ static const char *const not_restored[] = {
     "recalls after the backup: those delayed messages are scheduled again, so repeat the recalls",
     "raised thresholds and sleep: instances start awake, at their lossless threshold",
     "nodes, certificates, tokens, the region and the audit log: the new cluster has its own",
+    "API keys, and the old secrets that `user rotate --keep-old` has kept",
     "the bucket: give the new cluster a prefix of its own",
     "the creation times of users: they are set to the time of the restore",
 };
