@@ -19,6 +19,7 @@ import hints_data
 import loss_data
 import mirror_data
 import retries_data
+import roles_data
 import settings_data
 import standby_data
 import typed
@@ -219,6 +220,7 @@ def check_all(checks):
     caps_data.check(checks, difference)
     retries_data.check(checks, difference)
     dictionary_data.check(checks, difference)
+    roles_data.check(checks, difference)
     checks.sends("new")
 
 

@@ -146,6 +146,8 @@ class Site:
         """Returns the places in which a value differs from its schema."""
         if "$ref" in schema:
             schema = self.document["components"]["schemas"][schema["$ref"].split("/")[-1]]
+        if "anyOf" in schema:
+            return min((self.faults(value, one, where) for one in schema["anyOf"]), key=len)
         if "enum" in schema:
             return [] if value in schema["enum"] else [where]
         kinds = schema["type"] if isinstance(schema["type"], list) else [schema["type"]]
