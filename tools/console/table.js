@@ -50,7 +50,8 @@ function pager(page, pages, first, last, total, set) {
 // `sort` is the name of a column, with a minus for descending order. The main table of a page has the parameters q, sort and
 // page. Any other has a `prefix` for them, and gets a filter only when it has several pages.
 // With `deep`, the filter also asks has(row, word), and `pending` is shown while those answers are incomplete.
-export function table({ id, rows, columns, key, sort: usual, prefix = '', pageRows = prefix ? 10 : 25, none, tools, deep }) {
+// A phone shows each row as a block if the table `isWide`, or has a column without a title, which holds controls.
+export function table({ id, rows, columns, key, sort: usual, prefix = '', pageRows = prefix ? 10 : 25, none, tools, deep, isWide }) {
   const nameOf = (name) => (prefix ? `${prefix}.${name}` : name), param = (name) => view.params[nameOf(name)];
   const set = (values) => setParams(Object.fromEntries(Object.entries({ page: '', ...values }).map(([name, value]) => [nameOf(name), value])));
   const filter = param('q') ?? '', sort = param('sort') ?? usual ?? '';
@@ -66,7 +67,7 @@ export function table({ id, rows, columns, key, sort: usual, prefix = '', pageRo
     rows.length === 0 && none,
     deep?.pending,
     rows.length > 0 && shown.length === 0 && !deep?.pending && empty(t('Nothing matches the filter'), button(t('Clear the filter'), () => set({ q: '' }), { kind: 'small' })),
-    shown.length > 0 && h('div.scroll', { key: 'rows' }, h('table', { class: columns.some(({ title }) => !title) && 'with-controls' },
+    shown.length > 0 && h('div.scroll', { key: 'rows' }, h('table', { class: (isWide || columns.some(({ title }) => !title)) && 'stacked' },
       h('thead', null, h('tr', { 'data-title': t('Sort by:') }, columns.map((one) => header(one, sort, set)))),
       h('tbody', null, shown.map((row) => h('tr', { key: key?.(row) }, columns.map((one) => cell(one, row))))))),
     pages > 1 && pager(page, pages, first, first + shown.length, ordered.length, set));

@@ -28,7 +28,7 @@ function rangeNote(entries, hasOlder) {
 }
 
 export const render = ({ entries, hasOlder }) => [userTabs(), card('all', null, null, table({
-  id: 'audit', rows: entries, key: ({ id }) => id,
+  id: 'audit', isWide: true, rows: entries, key: ({ id }) => id,
   tools: view.session.isOperator && choice('of', t('Audit log'), isOfCluster() ? 'cluster' : 'instance', [['instance', t('This instance')], ['cluster', t('Whole cluster')]]),
   columns: [column.time('at'), { name: 'user', title: t('Who'), kind: 'time', value: ({ user, operatorName, operator }) => user ?? operatorName ?? (operator && t('operator {id}', { id: operator.slice(0, 8) })) },
     { name: 'command', title: t('Command'), kind: 'time' }, { name: 'object', title: t('Object'), kind: 'name' },

@@ -74,7 +74,7 @@ export function render(status) {
   return [heading(title()), tiles(ROLES.map(roleTile), tile('moving', t('Shards that move'), count(status.moving), t('not yet with their intended owner')), repairTile(status),
     status.bucket && bucketTile(status.bucket)),
     card('all', null, null, table({
-      id: 'node-list', rows: nodes.sort((a, b) => ROLES.indexOf(a.role) - ROLES.indexOf(b.role) || a.name.localeCompare(b.name, 'en', { numeric: true })), key: ({ id, name }) => `${name} ${id}`,
+      id: 'node-list', isWide: true, rows: nodes.sort((a, b) => ROLES.indexOf(a.role) - ROLES.indexOf(b.role) || a.name.localeCompare(b.name, 'en', { numeric: true })), key: ({ id, name }) => `${name} ${id}`,
       columns: [{ name: 'name', title: t('Node'), kind: 'time', cell: ({ name, isLeader, address }) => [h('b', null, name), ' ', isLeader && badge(t('leader'), 'info'), h('div.quiet', null, address)] },
         { name: 'role', title: t('Role'), kind: 'time', value: ({ role }) => wordOf(roles, role) },
         { name: 'condition', title: t('State'), cell: ({ kind, condition }) => badge(condition, { serving: 'good', lost: 'critical', '': 'warning' }[kind]) },

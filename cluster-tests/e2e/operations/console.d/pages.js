@@ -258,6 +258,9 @@ async function checkTail() {
   await click('button', 'Resume');
   await shows('#messages', /meanwhile.*first/s);
   assert.doesNotMatch(await browser.text('#messages'), /binary/);
+  await browser.fill('#messages input', 'at-the-end');
+  send('files', `long ${'x'.repeat(3000)} at-the-end`);
+  await shows('#messages tbody', /^(?!.*first).*long x/s);
 }
 
 // No search of this small log takes 25 s, so the page gets a made-up timeout until it sends `until`.
@@ -469,6 +472,9 @@ async function checkOwnRotation() {
   await click('dialog button', 'Done');
   await logIn('owner', secret);
   await shows('#users', /owner/);
+  await browser.value(`window.fetch = async () => Response.json({ error: 'the leader is away' }, { status: 503 }), true`);
+  await click('#logout');
+  await shows('#login-error', /could not end it.*leader is away/);
 }
 
 async function checkWithoutChanges() {
@@ -517,7 +523,7 @@ run(async (opened) => {
   await step('a login lasts without its secret, and a form outlives its end', () => checkLastingLogin(browser));
   await fullStep('an instance is created, used by its owner and a viewer, and deleted', () => checkInstanceLife(browser));
   await step('behind a login proxy, a person has a role in each instance, and logs out there', () => checkProxy(browser));
-  await fullStep('an admin that rotates its own secret is logged out, and still gets to see the new one', checkOwnRotation);
+  await fullStep('an admin that rotates its own secret is logged out, still sees the new one, and learns of a failed logout', checkOwnRotation);
   await step('without a login, changes are disabled with the reason', checkWithoutChanges);
   await fullStep('Nodes: every role is shown, and so is a lost node with its remedy', checkNodes);
   await check('nothing failed in the pages, and nothing left their origin', () => {

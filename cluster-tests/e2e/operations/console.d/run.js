@@ -156,7 +156,7 @@ async function checkApi(bases) {
     const at = `${bases[0]}/api/v1/instances`;
     for (const since of ['0', '-1', '2h', 'x', '%ff', '9'.repeat(30)]) assert.equal(await codeOf(`${at}/default/usage?since=${since}`), 400);
     for (const name of ['nobody', '%3Cb%3E', '%ff', '..%2f..', 'default%00x', 'a'.repeat(3000)]) assert.equal(await codeOf(`${at}/${name}/bill`), 404);
-    assert.equal(await codeOf(at, { method: 'DELETE' }), 405);
+    assert.equal(await codeOf(`${at}/default/usage`, { method: 'DELETE' }), 405);
     for (const [port, bytes] of [[httpsPort, 'GET / HTTP/1.1\r\n\r\n'], [new URL(at).port, '\x16\x03\x01\xff\r\n\r\n'],
       [new URL(at).port, 'GET /api/v1/cluster HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nshort'],
       [new URL(at).port, 'GET /api/v1/instances/default/bill HTTP/1.1\r\nHost: localhost\r\n\r\n']]) {
