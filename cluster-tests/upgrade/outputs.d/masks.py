@@ -40,6 +40,7 @@ TEXTS = [
     ("mirror|meta|token|storage join", r"\b(?!1f0c9a2e7b3d4c55)([0-9a-f]{16})\b", "<hex16>"),
     ("", r"""(?:secret key +|(?:secretKey"|SECRET_KEY"?)[:=] ?["'])([A-Za-z0-9]{32})\b""", "<secret>"),
     ("", r"\b(tide1\.[\w-]{92})", "<token>"),
+    ("", r"\btmq_\w+?_([A-Za-z0-9]{20,})", "<secret>"),
     ("", r'(?:recallHandle": ?"|recall handle: )([\w-]+)', "<handle>"),
     ("", r'"transactionId": ?"[0-9A-F]{36}([0-9A-F]{24})"', "<random>"),
     ("", r'(?:"bornHost": ?"|^bornHost +|"address": ?"|"addresses": ?\[")127\.0\.0\.1:(\d+)', "<port>"),

@@ -220,9 +220,9 @@ class Session(contextlib.ExitStack):
                 self.api(each, method, target, body)
             return
         path, _, query = self.fill(target).replace("~", "instances/shop").partition("?")
-        user = "" if caller == "operator" else caller
+        user = "" if caller in ("operator", "administrator") else caller
         head = {"method": method, "path": "/api/v1/" + path, "query": dict(urllib.parse.parse_qsl(query, True)),
-                "user": user, "actor": user or "@operator", "peer": "127.0.0.1"}
+                "user": user, "actor": user or "@operator", "peer": "127.0.0.1", "role": None if user else caller}
         # The metadata node starts this command with its own keys, because only it may name the user of a change.
         code = self.run("dev", "console-api", "--meta", "127.0.0.1:$main_port6", "--tls", "main/meta-1/tls",
                         given=f"{json.dumps(head)}\n{self.fill(body)}".encode())
