@@ -242,6 +242,9 @@ Test(console_child, settings_decide_who_may_change)
                                         "\"isPerson\":false,\"instance\":"
                                         "\"second\",\"mayChange\":true,\"why\":null}");
     fixture.config.console_open_changes = true;
+    fixture.config.console_password_admin = true;
+    cr_expect(ask(of_page("GET", "/api/v1/session", "@operator")) == 200 && says("administrator"));
+    cr_expect(ask(of_page("GET", "/api/v1/session", NULL)) == 200 && !says("administrator"));
     cr_expect_eq(ask(of_page("DELETE", TOPICS, NULL)), WAITS);
     fixture.config.console_read_only = true;
     cr_expect(ask(of_page("DELETE", TOPICS, NULL)) == 403 && says("--console-read-only"));
