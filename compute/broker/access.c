@@ -341,6 +341,14 @@ bool access_holds(struct access *access, const struct access_grant *grant)
                    secret_hash(access, user->old_secret_key) == grant->secret));
 }
 
+void access_renew(struct access_grant *grant, const struct access_grant *newer)
+{
+    bool has_current_secret = !newer->is_unsigned && newer->version != 0;
+
+    if (has_current_secret && !grant->is_unsigned && grant->user.value == newer->user.value)
+        grant->secret = newer->secret;
+}
+
 const struct view_user *access_user(const struct access *access, const struct access_grant *grant)
 {
     const struct view_user *user =

@@ -58,6 +58,8 @@ void access_forget_user(struct access *access, struct user_id user);
 /* Returns true if the same request would get this grant again. It would not if its user is gone,
  * is disabled or has another secret, or if its source now belongs to another user. */
 bool access_holds(struct access *access, const struct access_grant *grant);
+/* If `newer` shows the same user's current secret, `grant` no longer depends on an old one. */
+void access_renew(struct access_grant *grant, const struct access_grant *newer);
 /* Returns the cluster time at which this node last accepted an old secret of the user, or 0. */
 uint64_t access_old_used_ms(const struct access *access, struct user_id user);
 /* OK, or UNAUTHENTICATED with one sentence in `text` (ACCESS_TEXT_BYTES). An unknown key is

@@ -582,6 +582,16 @@ static bool may_pause_polls(const struct session *session)
            (session->profile != NULL && session->profile->subscription_count > 1);
 }
 
+/* A client may get a new secret while it runs. Its stream must then outlast the old secret, because
+ * the C# client never opens another. Anybody can claim a client id, so connections must match. */
+static void heartbeat_renew_streams(const struct grpc_op *op, const struct session *session)
+{
+    for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next) {
+        if (at->op->base.connection == op->base.connection)
+            access_renew(&at->op->base.grant, &op->base.grant);
+    }
+}
+
 /* It says all that renewal has to know, so it is enough after a restart of this node. */
 static void heartbeat_run(struct grpc_op *op)
 {
@@ -625,6 +635,7 @@ static void heartbeat_run(struct grpc_op *op)
         transaction_checks_start(op->base.broker);
     if (may_pause_polls(session))
         group_filters_renew(op->base.broker->filters, &session->filters);
+    heartbeat_renew_streams(op, session);
     grpc_op_answer_ok(&op->base);
 }
 

@@ -204,6 +204,35 @@ Test(grpc_session, stream_ends_state_stays, .init = open_fixture)
     compute_fixture_close(&r);
 }
 
+Test(grpc_session, an_updated_clients_stream_outlasts_the_old_secret, .init = open_fixture)
+{
+    const struct meta_row rotated = { .table = META_TABLE_USER,
+        .user = { .id = { 1 },
+            .instance = { 1 },
+            .access_key = BYTES_LITERAL("AK"),
+            .secret_key = BYTES_LITERAL("SK-new"),
+            .old_secret_key = BYTES_LITERAL("SK"),
+            .old_until_ms = env_wall_ms(r.fixture.env) + 5000,
+            .enabled = true } };
+    V2(HeartbeatRequest) request = V2_INIT(HEARTBEAT_REQUEST);
+    struct asked updated, outdated, asked;
+
+    start(&updated, "updated", true);
+    start(&outdated, "outdated", true);
+    fake_meta_put(&rotated);
+    compute_fixture_run_ms(&r, 100);
+    request.client_type = (V2(ClientType))1;
+    ask_start(&r, &asked, "Heartbeat", &request.base, &(struct caller){ .client_id = "updated", .secret_key = "SK-new" }, 3000);
+    ask_wait(&asked);
+    cr_assert_eq(asked_code(&asked, 0), 20000);
+    cr_assert_eq(heartbeat("outdated", 1, NULL), 20000);
+    cr_assert_not(outdated.is_done);
+    compute_fixture_run_ms(&r, 10000);
+    cr_expect(outdated.is_done);
+    cr_expect_not(updated.is_done);
+    compute_fixture_close(&r);
+}
+
 /* Starts a poll of `client_id` that waits for 20 s. */
 static void park(struct asked *poll, const char *client_id)
 {
