@@ -153,6 +153,8 @@ export default {
   'Copy the secret key': '复制 Secret key',
   'Counting the messages…': '正在统计消息数量…',
   'Create a group first.': '请先创建一个消费者组。',
+  'Choose…': '请选择…',
+  'The program acknowledges every message that it receives. Choose a topic and a group that no application uses.': '该程序会确认它收到的每一条消息。请选择没有应用在使用的主题和消费者组。',
   'Create a topic of the type normal first.': '请先创建一个 normal 类型的主题。',
   'Create a user to get an access key and a secret key.': '创建用户以获得 Access key 和 Secret key。',
   'Create an instance for each team or stage.': '请为每个团队或环境创建一个实例。',

@@ -1,6 +1,6 @@
-# Rust 1.85 or later; the first build takes some minutes
+# Rust 1.85 or later; the first build takes some minutes. The client needs two features of time, and logs to stderr.
 cargo init --quiet --name demo && cargo add --quiet rocketmq@5.0.0 && cargo add --quiet tokio@1 --features full &&
-    cargo add --quiet time@0.3 --features local-offset,formatting # the client needs these two of time
+    cargo add --quiet time@0.3 --features local-offset,formatting
 cat >src/main.rs <<'END'
 use rocketmq::conf::{ClientOption, ProducerOption, SimpleConsumerOption};
 use rocketmq::model::common::{FilterExpression, FilterType};
@@ -46,4 +46,4 @@ async fn main() {
     producer.shutdown().await.unwrap();
 }
 END
-SSL_CERT_FILE='@CA@' cargo run --quiet 2>demo.log || tail -n 5 demo.log # the client logs to stderr
+SSL_CERT_FILE='@CA@' cargo run --quiet 2>demo.log || tail -n 5 demo.log

@@ -36,7 +36,9 @@ function programOf(template, ca, values) {
 function programCard({ endpoints, ca, topics, groups, templates }) {
   if (templates.error) return card('program-card', t('A first program'), null, failure(templates.error));
   const { session, memory } = view, typed = memory.typed ??= {};
-  const values = { ENDPOINT: endpoints[0], CA: 'ca.pem', TOPIC: topics[0], GROUP: groups[0], ACCESS_KEY: session.instance && !session.isPerson ? session.user : '', ...typed };
+  // Nothing is chosen at first, because the program would take messages from a group that is in use.
+  const choices = (names) => ({ options: [['', t('Choose…')], ...names] });
+  const values = { ENDPOINT: endpoints[0], CA: 'ca.pem', ACCESS_KEY: session.instance && !session.isPerson ? session.user : '', ...typed };
   const oninput = ({ target }) => {
     typed[target.name] = target.value.trim();
     redraw();
@@ -44,7 +46,8 @@ function programCard({ endpoints, ca, topics, groups, templates }) {
   const input = (name, label, more) => field({ name, label, value: values[name], ...more });
   return card('program-card', t('A first program'), { actions: choice('example', t('Programming language'), languageOf(), Object.entries(LANGUAGES)) },
     note(t('It sends a message with the official gRPC client, and receives it. Paste it into a shell in an empty directory.')),
-    h('div#values.search', { oninput }, topics.length > 0 && input('TOPIC', t('Topic'), { options: topics }), groups.length > 0 && input('GROUP', t('Group'), { options: groups }),
+    h('p.notice.warning', null, t('The program acknowledges every message that it receives. Choose a topic and a group that no application uses.')),
+    h('div#values.search', { oninput }, topics.length > 0 && input('TOPIC', t('Topic'), choices(topics)), groups.length > 0 && input('GROUP', t('Group'), choices(groups)),
       input('ACCESS_KEY', t('Access key')), input('SECRET_KEY', t('Secret key'), { type: 'password', autocomplete: 'new-password' })),
     h('ul#missing.quiet.note', null,
       topics.length === 0 && h('li', null, link('topics', '', t('Create a topic of the type normal first.'))),

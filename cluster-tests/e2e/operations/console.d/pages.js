@@ -348,6 +348,7 @@ async function checkUsers() {
 }
 
 async function checkBills() {
+  tidectl('message', 'send', 'demo', 'billed'); // The earlier messages may belong to the previous hour.
   await click('#menu a', 'Capacity and bill');
   await shows('#bill-lines', /messages\s+[1-9]/);
   await click('.tabs a', 'Past hours and totals');

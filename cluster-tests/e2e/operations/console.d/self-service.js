@@ -119,7 +119,8 @@ async function checkInstanceLife(browser) {
   await shows('#endpoint', new RegExp(`^${told('instance', 'endpoints', 'team').endpoints[0]}$`));
   assert.equal((await browser.text('#ca')).trim(), read('ca.pem').trim());
   await click('#example button', 'Node.js');
-  await fill('#values', { SECRET_KEY: secret });
+  await shows('#program', /YOUR_GROUP/);
+  await fill('#values', { TOPIC: 'first', GROUP: 'readers', SECRET_KEY: secret });
   await shows('#program', /require\('rocketmq/);
   assert.match(await runProgram(await browser.text('#program')), /received \w+ hello from Node/);
   await checkPhone(browser, 'start');
