@@ -33,6 +33,8 @@ def described_routes(build, source):
 
     def members(schema, path=""):
         schema = resolved(schema)
+        for one in schema.get("anyOf", []):
+            yield from members(one, path)
         yield from members(schema["items"], path + "[]") if "items" in schema else ()
         for name, inner in schema.get("properties", {}).items():
             yield f"{path}.{name}"
@@ -41,8 +43,8 @@ def described_routes(build, source):
     def members_of(message):
         return members(resolved(message).get("content", {}).get("application/json", {}).get("schema", {}))
 
-    for path, methods in (document["paths"] | generated).items():
-        for method, operation in methods.items():
+    for path in document["paths"] | generated:
+        for method, operation in (document["paths"].get(path, {}) | generated.get(path, {})).items():
             route = f"{method.upper()} {path}"
             names = [*(resolved(part)["name"] for part in operation.get("parameters", [])), *members_of(operation.get("requestBody", {}))]
             yield f"route {route}"

@@ -226,7 +226,12 @@ static void on_topic(struct request *request, const struct view_topic *topic)
            goes_with_first(call, topic, send->message_count))
         send->message_count++;
     call->answer.count = send->message_count;
-    produce_start(request, send, topic);
+    if ((call->asked.flags & OPERATOR_SEND_TRY) == 0) {
+        produce_start(request, send, topic);
+    } else if (produce_check(request, send, topic)) {
+        call->answer.code = CODE_OK;
+        call_end(call);
+    }
 }
 
 /* ---- the beginning --------------------------------------------------------------------------- */
@@ -322,7 +327,7 @@ static void call_start(struct send_call *call)
     if (!validate_send_topic(call->asked.order.note.subject, &refusal) ||
         !messages_take(call, &refusal))
         request_refuse(request, &refusal);
-    else if (has_record(call))
+    else if ((call->asked.flags & OPERATOR_SEND_TRY) != 0 || has_record(call))
         request_find_topic(request, call->asked.order.note.subject, on_topic);
     else
         note_submit(call, STATUS_OK, on_noted);

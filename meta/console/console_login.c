@@ -181,9 +181,9 @@ static MUST_USE enum status token_check(
     bool fits = console_token_is_signed(&token, key, &credential);
     explicit_bzero(&found, sizeof(found));
     out->token =
-        (struct logout){ logouts_login(bytes_from_text(token.login)), token.expires_ms, 0 };
+        (struct logout){ fsm_logout_login(bytes_from_text(token.login)), token.expires_ms, 0 };
     memcpy(&out->token.mark, token.mac, sizeof(out->token.mark));
-    return fits ? logouts_check(console->store, &console->arena, &out->token)
+    return fits ? fsm_logout_check(console->store, &console->arena, &out->token)
                 : STATUS_UNAUTHENTICATED;
 }
 
@@ -266,7 +266,8 @@ void console_login_issue(
 
     if (!request->is_secure || request->bearer != NULL) {
         console_refuse(console, request, CONSOLE_FORBIDDEN,
-            request->is_secure ? "a token cannot be renewed: log in with the secret"
+            request->is_secure ? "a token cannot be renewed: log in with the secret, or as the "
+                                 "user " CONSOLE_KEY_USER " with an API key"
                                : "this port has no logins: log in at the node's --https address");
         return;
     }
@@ -321,6 +322,11 @@ static void on_ended(struct rpc_call *call)
 void console_login_end(
     struct console *console, struct http_admin_request *request, const struct console_login *login)
 {
+    if (http_admin_argument(request, "dryRun") != NULL) {
+        console_refuse(
+            console, request, CONSOLE_BAD_REQUEST, "this route has no parameter \"dryRun\"");
+        return;
+    }
     if (login->token.expires_ms == 0) {
         console_refuse(console, request, CONSOLE_BAD_REQUEST,
             "only a token from POST /login can be ended here; send it as the bearer token");

@@ -7,7 +7,7 @@
 #include "meta/console/console_share.h"
 #include "meta/console/console_token.h"
 #include "meta/console/oidc/oidc_keys.h"
-#include "meta/state/logins/logouts.h"
+#include "meta/state/logins/fsm_logout.h"
 #include "meta/state/store/store.h"
 #include "net/proto/access_rule.h"
 #include "net/proto/api_key.h"
@@ -96,7 +96,7 @@ static inline bool console_login_is_viewer(const struct console_login *login)
 static inline const char *console_login_role(const struct console_login *login)
 {
     return login->user.instance.value != 0 ? access_role_name((enum access_role)login->user.role)
-                                           : cluster_role_name(login->cluster_role);
+                                           : api_key_role_name(login->cluster_role);
 }
 
 /* console_login.c. Authenticates a request. Returns false if it has refused the request, or lets it

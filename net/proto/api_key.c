@@ -9,12 +9,12 @@ static const char *const role_names[] = { [CLUSTER_ROLE_VIEWER] = "viewer",
     [CLUSTER_ROLE_OPERATOR] = "operator",
     [CLUSTER_ROLE_ADMINISTRATOR] = "administrator" };
 
-const char *cluster_role_name(enum cluster_role role)
+const char *api_key_role_name(enum cluster_role role)
 {
     return (unsigned)role < ARRAY_COUNT(role_names) ? role_names[role] : NULL;
 }
 
-enum cluster_role cluster_role_of(struct bytes name)
+enum cluster_role api_key_role_of(struct bytes name)
 {
     for (unsigned role = CLUSTER_ROLE_VIEWER; role < ARRAY_COUNT(role_names); role++) {
         if (bytes_equal_text(name, role_names[role]))

@@ -34,8 +34,8 @@ struct api_key {
     struct bytes name;
 };
 
-const char *cluster_role_name(enum cluster_role role); /* NULL for NONE */
-enum cluster_role cluster_role_of(struct bytes name);  /* NONE for any other text */
+const char *api_key_role_name(enum cluster_role role); /* NULL for NONE */
+enum cluster_role api_key_role_of(struct bytes name);  /* NONE for any other text */
 
 void api_key_encode(struct writer *out, const struct api_key *key);
 MUST_USE enum status api_key_decode(struct reader *in, struct api_key *out);

@@ -5,7 +5,8 @@
 
 #define HEAD_BYTES      16u
 #define ORDER_BYTES_MAX 4096u
-#define FLAGS_ALL       (OPERATOR_SEND_HAS_QUEUE | OPERATOR_SEND_CLASSIC | OPERATOR_SEND_LEAVE_OPEN)
+#define FLAGS_ALL                                                                                  \
+    (OPERATOR_SEND_HAS_QUEUE | OPERATOR_SEND_CLASSIC | OPERATOR_SEND_LEAVE_OPEN | OPERATOR_SEND_TRY)
 
 size_t operator_send_bytes(const struct operator_send *send)
 {

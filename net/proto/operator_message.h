@@ -21,6 +21,7 @@
 #define OPERATOR_SEND_HAS_QUEUE  1u /* `queue` chooses the queue, unless the message's type does */
 #define OPERATOR_SEND_CLASSIC    2u /* as from a classic producer: the topic's type may differ */
 #define OPERATOR_SEND_LEAVE_OPEN 4u /* a transaction is not committed */
+#define OPERATOR_SEND_TRY        8u /* it is only checked; a node before 0.25.0 answers INVALID */
 
 #define OPERATOR_SEND_NO_OFFSET  UINT64_MAX /* the message is in no queue yet */
 #define OPERATOR_TEXT_BYTES_MAX  448u

@@ -42,6 +42,17 @@ int admin_kind_begin(
     return ADMIN_DONE;
 }
 
+bool admin_kind_reaches_cluster(struct admin *admin)
+{
+    admin->service = (struct admin_meta *)mem_alloc(admin->mem, sizeof(*admin->service));
+    if (admin_meta_begin(admin, admin->service) == ADMIN_DONE)
+        return true;
+    admin->error = (struct admin_error){ .code = ADMIN_DONE };
+    admin_note(admin, "note: the cluster cannot be asked as an operator, so this dry run does not "
+                      "check the topic");
+    return false;
+}
+
 int admin_kind_find(struct admin *admin, const struct admin_args *args, struct meta_row *out)
 {
     const struct admin_kind *kind = admin->command->kind;

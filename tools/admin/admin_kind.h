@@ -24,6 +24,8 @@ extern const struct admin_flag admin_kind_figures_flags[]; /* and --settings */
  * names: by --instance if the kind is of one, by its first word if the kind is the instances. */
 int admin_kind_begin(
     struct admin *admin, const struct admin_args *args, const struct admin_kind *kind);
+/* Opens admin->service for a dry run that also works without it. A failure is only a note. */
+bool admin_kind_reaches_cluster(struct admin *admin);
 /* The row of the command's kind that its first word names. */
 int admin_kind_find(struct admin *admin, const struct admin_args *args, struct meta_row *out);
 /* With --if-standby, this fails unless the instance follows a mirror, and the topic or group that

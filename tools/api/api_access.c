@@ -192,7 +192,7 @@ int api_access_check(struct api_call *call)
     struct api_caller *caller = &call->caller;
 
     if (call->request.user[0] == 0) {
-        enum cluster_role role = cluster_role_of(bytes_from_text(call->request.role));
+        enum cluster_role role = api_key_role_of(bytes_from_text(call->request.role));
 
         caller->is_operator = caller->sees_all = true;
         caller->is_administrator = caller->is_owner = role == CLUSTER_ROLE_ADMINISTRATOR;

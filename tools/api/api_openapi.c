@@ -43,11 +43,41 @@ static struct json_value *reference(const char *name)
 #define DURATION_PATTERN "^([0-9]+(\\.[0-9]+)? ?(ms|s|m|h|d))+$"
 #define SIZE_PATTERN     "^[0-9]+(\\.[0-9]+)?( ?([kKMGT]i?B?|B))?$"
 
+static void put_range(
+    struct json_value *schema, const struct api_parameter *parameter, bool is_positive)
+{
+    static const struct {
+        const char *name;
+        uint64_t least, most;
+    } ranges[] = { { "replicas", 1, REPLICAS_MAX }, { "shards", 1, SHARDS_PER_INSTANCE_MAX },
+        { "reserved", 1, CAPACITY_TPS_MAX }, { "maxPullMessages", 1, PULL_MESSAGES_MAX },
+        { "queues", 1, QUEUES_MAX }, { "writeQueues", 1, QUEUES_MAX },
+        { "maxTps", 0, CAPACITY_TPS_MAX }, { "maxSendTps", 0, CAPACITY_TPS_MAX },
+        { "maxReceiveTps", 0, CAPACITY_TPS_MAX } };
+
+    if ((parameter->traits & API_REAL) != 0) { /* the ratio */
+        json_put_real(schema, "minimum", CAPACITY_RATIO_MIN / 1000.0);
+        json_put_real(schema, "maximum", CAPACITY_RATIO_MAX / 1000.0);
+    }
+    if ((parameter->traits & API_NUMBER) == 0)
+        return;
+    json_put_u64(schema, "minimum", is_positive);
+    for (size_t i = 0; i < ARRAY_COUNT(ranges); i++) {
+        if (strcmp(ranges[i].name, parameter->name) != 0)
+            continue;
+        json_put_u64(schema, "minimum", ranges[i].least);
+        json_put_u64(schema, "maximum", ranges[i].most);
+    }
+}
+
 static void put_limits(
     struct json_value *schema, const struct api_parameter *parameter, const struct admin_flag *flag)
 {
-    if ((parameter->traits & API_NUMBER) != 0)
-        json_put_u64(schema, "minimum", flag != NULL && flag->is_positive);
+    put_range(schema, parameter, flag != NULL && flag->is_positive);
+    if (flag != NULL && (parameter->traits & (API_NUMBER | API_BOOL | API_REAL)) == 0)
+        json_put_u64(schema, "minLength", 1);
+    if (strcmp(parameter->name, "secretKey") == 0)
+        json_put_text(schema, "pattern", "^[ -~]+$");
     if ((parameter->traits & API_WORD) != 0 || strcmp(parameter->name, "secretKey") == 0) {
         json_put_u64(schema, "minLength",
             (parameter->traits & API_WORD) != 0 ? 1 : ADMIN_USER_SECRET_BYTES_MIN);

@@ -55,6 +55,7 @@ int api_users_change(struct api_call *call)
 static int update_each(struct api_call *call, const struct api_input *all, bool is_dry_run)
 {
     unsigned instance = admin_args_index(&all->args, "instance"), count = 0;
+    bool is_changed = false;
 
     for (unsigned i = 0; i < all->args.flag_count; i++) {
         struct api_input one = *all;
@@ -66,7 +67,10 @@ static int update_each(struct api_call *call, const struct api_input *all, bool 
         one.is_dry_run = is_dry_run;
         ADMIN_TRY(api_call_run(call, &one));
         count++;
+        is_changed |= strcmp(json_get_text(call->answer, "outcome", ""), "updated") == 0;
     }
+    if (is_changed)
+        json_put_text(call->answer, "outcome", "updated");
     return count > 0 ? ADMIN_DONE : api_call_run(call, all);
 }
 

@@ -3,6 +3,7 @@
 import json
 import os
 import pty
+import select
 import subprocess
 
 import pytest
@@ -18,13 +19,18 @@ def cluster(new_cluster):
     return cluster
 
 
-def at_terminal(cluster, answer, *words):
+def at_terminal(cluster, answer, *words, is_redirected=False):
+    """Returns the exit status, and what the terminal has shown."""
     ours, theirs = pty.openpty()
     os.write(ours, f"{answer}\n".encode())
-    done = subprocess.run([TIDECTL, *map(str, words)], env=cluster.environment(), stdin=theirs, capture_output=True, text=True, check=False)
+    output = subprocess.DEVNULL if is_redirected else theirs
+    done = subprocess.run([TIDECTL, *map(str, words)], env=cluster.environment(), stdin=theirs, stdout=output, stderr=output, check=False)
+    shown = b""
+    while select.select([ours], [], [], 0.2)[0]:
+        shown += os.read(ours, 65536)
     os.close(ours)
     os.close(theirs)
-    return done
+    return done.returncode, shown.decode()
 
 
 def write(cluster, document):
@@ -45,14 +51,33 @@ def test_a_dry_run_fails_as_the_command_does(cluster):
         assert real.returncode != 0 or line.startswith("acl"), line
 
 
+def test_a_dry_run_of_a_send_fails_as_the_send_does(cluster):
+    cluster.run("topic", "create", "later", "--type", "delay")
+    cluster.run("topic", "create", "closed", "--permission", "read")
+    lines = cluster.folder.parent / "lines.jsonl"
+    lines.write_text('{"body": "order"}\n')
+    cluster.run("message", "import", "demo", "-f", lines, "--dry-run")
+    for more in ((), ("--instance", "default")):
+        cluster.run("message", "send", "demo", "x", "--dry-run", *more)
+        for line in ("send demo x --delay 1h", "send demo x --tag a|b", "send later x", "send later x --delay 100d", "send closed x",
+                     "send absent x", f"import later -f {lines}", f"import closed -f {lines}", f"export demo -f {lines}/x"):
+            tried, real = (cluster.attempt("message", *line.split(), *more, *flag) for flag in (["--dry-run"], []))
+            assert (line, tried.returncode, real.returncode != 0) == (line, real.returncode, True)
+    assert [topic["messages"] for topic in cluster.query("topic", "list")] == [0, 0, 0]
+
+
 def test_a_removal_is_announced(cluster):
     cluster.run("message", "send", "demo", "order", "--count", 7)
     pruned = write(cluster, {"topics": []})
     for words in (("topic", "delete", "demo"), ("apply", "-f", pruned, "--prune"), ("instance", "delete", "default")):
         assert cluster.query(*words, "--dry-run")["removes"] == 7
-        declined = at_terminal(cluster, "n", *words)
-        assert declined.returncode != 0
-        assert "7 messages" in declined.stdout + declined.stderr
+        status, shown = at_terminal(cluster, "n", *words)
+        assert (status != 0, "7 messages" in shown) == (True, True)
+    both = write(cluster, {"instance": {"retention": "1m"}, "topics": []})
+    assert cluster.query("apply", "-f", both, "--prune", "--dry-run")["removes"] == 7
+    cluster.run("topic", "create", "logged")
+    cluster.run("message", "send", "logged", "order")
+    assert at_terminal(cluster, "n", "topic", "delete", "logged", is_redirected=True)[0] == 0
     assert cluster.attempt("topic", "delete", "demo", "--if-empty").returncode == 5
     script = cluster.attempt("topic", "delete", "demo")
     assert (script.returncode, "warning:" in script.stderr) == (0, True)
@@ -71,7 +96,8 @@ def test_a_file_carries_all_settings_of_an_instance(cluster):
     assert cluster.query("instance", "show", "two")["mode"] == "unlimited"
     cluster.run("apply", "-f", path, "--instance", "two")
     one, two = (cluster.query("instance", "show", name) for name in ("one", "two"))
-    assert {key for key in one if one[key] != two[key]} <= {"instance", "id", "created", "initialShards", "storedBytes", "storageLimitBytes"}
+    different = {key for key in one if one[key] != two[key]}
+    assert different <= {"instance", "id", "created", "initialShards", "storedBytes", "storageLimitBytes"}
     assert cluster.query("apply", "-f", path, "--instance", "two")["changes"] == []
     assert cluster.query("apply", "-f", write(cluster, {"instance": {"shards": 4}}), "--instance", "two")["changes"] == []
     cluster.run("instance", "update", "two", "--route", "direct", "--max-tps", 0)

@@ -102,7 +102,7 @@ def test_export_and_apply_keep_the_owner(cluster, tenant, folder):
 def test_a_shorter_lite_ttl_needs_delete(tenant):
     assert tenant.api("POST", "topics", topic="chats", type="lite", liteTtl="10m")[0] < 300
     status, answer = tenant.api("PATCH", "topics/chats", liteTtl="9m")
-    assert (status, "--actions delete" in answer["error"]) == (403, True)
+    assert (status, "lacks the right delete" in answer["error"]) == (403, True)
     assert tenant.update_topic("chats", "+lite.topic.expiration=9") == NO_PERMISSION
     assert tenant.update_topic("chats", "+lite.topic.expiration=10") == 0
     assert tenant.api("PATCH", "topics/chats", liteTtl="11m")[0] == 200

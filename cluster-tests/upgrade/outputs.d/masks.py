@@ -24,6 +24,7 @@ MEMBERS = [
     ("", "elapsedMs|tookMs|lagMs|inflightMs|readyMs|silentMs|idleMs|expiresMs|liveMs|clocksAheadMs"),
     ("", "pid|supervisor|index|commit|commitIndex|appliedIndex|position|usedBytes|blockBytes|freeBytes|peakTps"),
     ("bill", "topicsAndGroups|clients|storedBytes"),
+    (r"GET instances/\w+$", "storedBytes|storageLimitBytes|deletedBytes"),
     ("cluster (backup|restore)", "blocks|bytes|copiedBytes"),
 ]
 

@@ -43,12 +43,12 @@ static bool is_plain(const struct produce_op *send, const struct view_topic *top
     return topic->type == META_TOPIC_NORMAL || topic->type == META_TOPIC_MIXED;
 }
 
-void produce_start(struct request *request, struct produce_op *send, const struct view_topic *topic)
+bool produce_check(struct request *request, struct produce_op *send, const struct view_topic *topic)
 {
     if (access_authorize(&request->grant, ACCESS_PUBLISH, topic, NULL) != STATUS_OK) {
         request_refuse_with(request, CODE_FORBIDDEN,
             "no writable queue: topic \"%s\" may not be written", topic->name);
-        return;
+        return false;
     }
     if (topic->mirror == META_MIRROR_FOLLOWING && !BUG(request->broker->env, mirror_takes_sends)) {
         /* A classic producer would try again after FORBIDDEN, and hide this sentence in a cause. */
@@ -56,15 +56,20 @@ void produce_start(struct request *request, struct produce_op *send, const struc
             "topic \"%s\" is a mirror of another cluster, so nothing was stored: send to that "
             "cluster, or open the topic here with `tidectl mirror switch`",
             topic->name);
-        return;
+        return false;
     }
     /* The shard may have forgotten the retry of such a send, and would store it a second time. */
     if (broker_reads_stale_requests(request->broker, request->begun_ns)) {
         request_refuse_with(request, CODE_INTERNAL_SERVER_ERROR,
             "this node has just resumed from a pause: nothing was stored, try again");
-        return;
+        return false;
     }
-    if (!is_plain(send, topic) && !produce_check_type(request, send, topic))
+    return is_plain(send, topic) || produce_check_type(request, send, topic);
+}
+
+void produce_start(struct request *request, struct produce_op *send, const struct view_topic *topic)
+{
+    if (!produce_check(request, send, topic))
         return;
     uint64_t client = send->messages[0].client - send->repeat_number;
     recent_sends_note(

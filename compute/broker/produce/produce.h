@@ -61,6 +61,9 @@ struct produce_op {
 
 /* Fills in the sender, and the birth time if the client gave none. */
 void produce_stamp(const struct request *request, struct record_message *message);
+/* The checks with which produce_start() begins. Returns false if it has refused the request. */
+bool produce_check(
+    struct request *request, struct produce_op *send, const struct view_topic *topic);
 /* Either refuses the request, or holds it and submits the send.
  * Precondition: the messages have passed validate_message(). */
 void produce_start(

@@ -25,7 +25,7 @@ static bool cut(struct bytes text, char mark, struct bytes *head, struct bytes *
 
 static bool role_parse(struct bytes text, struct oidc_grant *out)
 {
-    *out = (struct oidc_grant){ .cluster_role = cluster_role_of(text) };
+    *out = (struct oidc_grant){ .cluster_role = api_key_role_of(text) };
     if (!cut(text, ':', &out->instance, &text))
         return out->cluster_role == CLUSTER_ROLE_VIEWER ||
                out->cluster_role == CLUSTER_ROLE_ADMINISTRATOR;

@@ -14,7 +14,7 @@ static void on_grant(const struct oidc_grant *grant, void *context)
 
     (void)text_copy(instance, sizeof(instance), grant->instance);
     (void)text_format(text + used_bytes, GRANTS_BYTES - used_bytes, "%s:%s ", instance,
-        grant->cluster_role != CLUSTER_ROLE_NONE ? cluster_role_name(grant->cluster_role)
+        grant->cluster_role != CLUSTER_ROLE_NONE ? api_key_role_name(grant->cluster_role)
                                                  : access_role_name(grant->role));
 }
 

@@ -126,7 +126,7 @@ enum store_kind {
     STORE_KIND_POINT_KEY = 64,     /* key 0: see seal_keeper_point_key() */
     STORE_KIND_DELETED_CAPS = 68,  /* meta/state/fsm_tenant.c */
     STORE_KIND_API_KEY = 72,       /* net/proto/api_key.h */
-    STORE_KIND_LOGOUTS = 73,       /* meta/state/logins/logouts.h */
+    STORE_KIND_LOGOUTS = 73,       /* meta/state/logins/fsm_logout.h */
 };
 
 /* NOT_FOUND. *out borrows from the arena. */

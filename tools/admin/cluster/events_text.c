@@ -154,8 +154,8 @@ static void arguments(const struct events_record *record, char *out, size_t out_
     if (record->type == META_TOKEN_CREATE && enrol_role_name((uint8_t)record->from) != NULL)
         SAY("role=%s uses=%" PRIu64, enrol_role_name((uint8_t)record->from), record->to);
     if (record->type == META_API_KEY_CREATE &&
-        cluster_role_name((enum cluster_role)(uint8_t)record->from) != NULL)
-        SAY("role=%s", cluster_role_name((enum cluster_role)(uint8_t)record->from));
+        api_key_role_name((enum cluster_role)(uint8_t)record->from) != NULL)
+        SAY("role=%s", api_key_role_name((enum cluster_role)(uint8_t)record->from));
     if (meta_row_decode(&in, &row) != STATUS_OK)
         return;
     if (record->type == META_USER_UPDATE && row.table == META_TABLE_USER) {

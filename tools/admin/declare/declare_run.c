@@ -115,24 +115,52 @@ static void send_all(
     mem_free(meta->admin->mem, running);
 }
 
-bool declare_run_count(
-    struct admin *admin, const struct declare_plan *plan, struct admin_removal *sum)
+/* Returns the step that deletes the topic or shortens its time, or NULL. */
+static const struct declare_step *removal_of(const struct declare_plan *plan, struct topic_id topic)
 {
-    bool removes = false;
-
     for (size_t i = 0; i < plan->step_count; i++) {
         const struct declare_step *step = &plan->steps[i];
 
-        if (step->type == META_TOPIC_DELETE)
-            admin_removal_add_topic(admin, step->row.topic.id, 0, sum);
-        else if (step->type == META_GROUP_DELETE)
+        if ((step->type == META_TOPIC_DELETE && step->row.topic.id.value == topic.value) ||
+            (step->keep_ms != 0 && step->topic.value == topic.value))
+            return step;
+    }
+    return NULL;
+}
+
+/* Each topic is counted once, even if both it and its instance change. */
+bool declare_run_count(
+    struct admin *admin, const struct declare_plan *plan, struct admin_removal *sum)
+{
+    const struct admin_meta *meta = admin->service;
+    uint64_t instance_ms = 0;
+    bool removes = false;
+    size_t count = 0;
+    /* The view changes while the shards are asked. */
+    struct topic_id *topics =
+        (struct topic_id *)mem_alloc(admin->mem, (meta->view.count + 1) * sizeof(*topics));
+
+    ADMIN_VIEW_EACH_OF (row, &meta->view, META_TABLE_TOPIC, meta->instance.id)
+        topics[count++] = row->topic.id;
+    for (size_t i = 0; i < plan->step_count; i++) {
+        const struct declare_step *step = &plan->steps[i];
+
+        if (step->type == META_GROUP_DELETE)
             admin_removal_add_group(admin, step->row.group.id, sum);
-        else if (step->keep_ms != 0 && step->type == META_TOPIC_UPDATE)
-            admin_removal_add_topic(admin, step->topic, step->keep_ms, sum);
-        else if (step->keep_ms != 0)
-            admin_removal_add_instance(admin, step->keep_ms, sum);
+        if (step->type == META_INSTANCE_UPDATE)
+            instance_ms = step->keep_ms;
         removes |= step->keep_ms != 0 || step->phase == DECLARE_DELETE;
     }
+    for (size_t i = 0; i < count && removes && !sum->is_partial; i++) {
+        const struct declare_step *step = removal_of(plan, topics[i]);
+
+        if (step != NULL || instance_ms != 0)
+            admin_removal_add_topic(admin, topics[i],
+                step == NULL ? instance_ms
+                             : u64_min(step->keep_ms, instance_ms != 0 ? instance_ms : UINT64_MAX),
+                sum);
+    }
+    mem_free(admin->mem, topics);
     return removes;
 }
 

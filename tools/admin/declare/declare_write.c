@@ -15,11 +15,10 @@ static void put_settings(
         row_settings_write(setting, row, text);
         if (setting->none != NULL && strcmp(text, setting->none) == 0)
             continue;
-        if (strcmp(setting->field, "brokerName") == 0)
-            json_put_text(object, setting->field, text);
-        else if (text_parse_u64(bytes_from_text(text), &number) == STATUS_OK)
+        bool is_name = strcmp(setting->field, "brokerName") == 0;
+        if (!is_name && text_parse_u64(bytes_from_text(text), &number) == STATUS_OK)
             json_put_u64(object, setting->field, number);
-        else if (strcmp(text, "true") == 0 || strcmp(text, "false") == 0)
+        else if (!is_name && (strcmp(text, "true") == 0 || strcmp(text, "false") == 0))
             json_put_bool(object, setting->field, text[0] == 't');
         else
             json_put_text(object, setting->field, text);

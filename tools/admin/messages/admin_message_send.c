@@ -34,17 +34,14 @@ static struct record_message test_message_make(const struct send_run *sending, s
         .body = sending->body };
 }
 
-static void test_message_send(struct send_run *sending, struct message_sender *sender, uint64_t run)
+static enum admin_code test_message_call(struct send_run *sending, struct message_sender *sender,
+    uint64_t run, const char *id, struct operator_sent *sent)
 {
     struct bytes keys[ADMIN_REPEAT_MAX];
     struct record_message message = test_message_make(sending, keys);
     struct admin *admin = sending->admin;
-    uint64_t started_ns = env_now_ns(admin->env);
     uint8_t flags = admin_args_has(sending->args, "leave-open") ? OPERATOR_SEND_LEAVE_OPEN : 0;
-    char id[ADMIN_MESSAGE_ID_BYTES];
-    struct operator_sent sent;
 
-    message_sender_id(run, sending->started++, id);
     message.message_id = bytes_from_text(id);
     message.client = run;
     message.message_type = message_json_type_implied(&message);
@@ -52,17 +49,28 @@ static void test_message_send(struct send_run *sending, struct message_sender *s
         (flags != 0 || sender->topic_type == META_TOPIC_TRANSACTION))
         message.message_type = META_TOPIC_TRANSACTION;
     size_t size_bytes = record_message_check(&message);
-    sending->is_stopped = size_bytes == 0;
-    if (sending->is_stopped) {
-        send_run_note_failure(sending, ADMIN_USAGE, "the tag, a key or a property is too long");
-        return;
+    if (size_bytes == 0) {
+        *sent = (struct operator_sent){ .text = "the tag, a key or a property is too long" };
+        return ADMIN_USAGE;
     }
     struct writer out = writer_make(mem_realloc(admin->mem, NULL, size_bytes), size_bytes);
     record_message_encode(&out, &message);
     ASSERT(!out.failed);
     enum admin_code code =
-        message_sender_call(sender, flags, 0, writer_slice(&out), admin_deadline_ns(admin), &sent);
+        message_sender_call(sender, flags, 0, writer_slice(&out), admin_deadline_ns(admin), sent);
     mem_free(admin->mem, out.base);
+    return code;
+}
+
+static void test_message_send(struct send_run *sending, struct message_sender *sender, uint64_t run)
+{
+    struct admin *admin = sending->admin;
+    uint64_t started_ns = env_now_ns(admin->env);
+    char id[ADMIN_MESSAGE_ID_BYTES];
+    struct operator_sent sent;
+
+    message_sender_id(run, sending->started++, id);
+    enum admin_code code = test_message_call(sending, sender, run, id, &sent);
     if (code == ADMIN_DONE)
         (void)send_run_note_success(sending, env_now_ns(admin->env) - started_ns, id,
             sent.queue < QUEUES_MAX ? (int64_t)sent.queue : -1, (int64_t)sent.offset);
@@ -83,8 +91,13 @@ int admin_message_send_all(struct send_run *sending, struct json_value **out)
         sending->count, sending->body.size_bytes);
     ADMIN_TRY(message_sender_open(&sender, admin, sending->args, sending->topic, detail));
     send_run_subject(sending, subject);
-    if (admin->is_dry_run)
-        return admin_kind_dry_run(subject, "sent", out);
+    if (admin->is_dry_run) {
+        struct operator_sent sent;
+        enum admin_code code = test_message_call(sending, &sender, run, id, &sent);
+
+        return code == ADMIN_DONE ? admin_kind_dry_run(subject, "sent", out)
+                                  : admin_fail(admin, code, sending->topic, NULL, "%s", sent.text);
+    }
     send_run_begin(sending);
     while (
         !sending->is_stopped && sending->started < sending->count && !admin_limit_is_over(admin)) {

@@ -54,7 +54,7 @@ enum admin_code message_sender_call(struct message_sender *sender, uint8_t flags
                                                 bytes_from_text(sender->detail),
                                                 sender->is_sequel },
                                             .actor = bytes_from_text(admin->actor) },
-        .flags = flags,
+        .flags = admin->is_dry_run ? (uint8_t)(flags | OPERATOR_SEND_TRY) : flags,
         .queue = queue,
         .records = records };
     size_t size_bytes = operator_send_bytes(&send);
@@ -70,6 +70,8 @@ enum admin_code message_sender_call(struct message_sender *sender, uint8_t flags
         out->count - 1 < SEND_MESSAGES_MAX)
         return admin_client_code((int)out->code);
     *out = (struct operator_sent){ .count = SEND_MESSAGES_MAX };
+    if (admin->is_dry_run && status == STATUS_INVALID) /* The node cannot try a send. */
+        return ADMIN_DONE;
     (void)text_format(out->text, sizeof(out->text), "the compute nodes: %s",
         status == STATUS_OK ? "the answer cannot be read" : status_text(status));
     return status == STATUS_OK ? ADMIN_UNCERTAIN : admin_code_of(status);

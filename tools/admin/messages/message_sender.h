@@ -24,7 +24,7 @@ int message_sender_open(struct message_sender *sender, struct admin *admin,
     const struct admin_args *args, const char *topic, const char *detail);
 /* Sends the first of `records` that can go together; out->count says how many those are. It tries
  * other nodes until `deadline_ns`, and only while nothing can have been stored. It prints nothing:
- * out->text has the reason for a failure. */
+ * out->text has the reason for a failure. In a dry run the node only checks the messages. */
 enum admin_code message_sender_call(struct message_sender *sender, uint8_t flags, uint32_t queue,
     struct bytes records, uint64_t deadline_ns, struct operator_sent *out);
 /* Writes the `number`th message id of `run` into `out` (ADMIN_MESSAGE_ID_BYTES). */

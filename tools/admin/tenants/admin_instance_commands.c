@@ -178,6 +178,10 @@ static int create(struct admin *admin, const struct admin_args *args, struct jso
     ADMIN_TRY(
         admin_kind_change(meta, &admin_instance_kind, &command, args->words[0], "created", out));
     admin_usable_instance(meta, instance);
+    char flaw[ADMIN_USABLE_BYTES];
+    if (admin->actor != NULL && /* The API has no notes. */
+        admin_usable_storage_flaw(&meta->view, instance, (struct uuid){ 0 }, false, flaw))
+        json_put_text(*out, "warning", flaw);
     advise_if_unused(admin, args, instance);
     return ADMIN_DONE;
 }

@@ -105,8 +105,8 @@ static void put_old_secret(const struct admin_user_change *change,
         cluster_json_time(result, "oldSecretUntil", answer->row.user.old_until_ms);
     if (change->command.position != 0 && change->ends_old_secret)
         json_put_text(result, "warning",
-            "a user has at most two secrets, so this ends the one that the previous rotation has "
-            "kept");
+            "a user has at most two secrets, so a new one ends the one that the previous rotation "
+            "has kept");
 }
 
 int admin_user_set_secret(struct admin *admin, const struct admin_user_change *change,
@@ -162,8 +162,17 @@ static int run(struct admin *admin, const struct admin_args *args, struct json_v
             NAME_BYTES_MAX);
     if (!is_update && admin->command != &admin_user_delete)
         return admin_user_set_secret(admin, &change, args->secret, out);
-    return admin_kind_change(admin->service, &admin_user_kind, &change.command, args->words[0],
-        is_update ? "updated" : "deleted", out);
+    ADMIN_TRY(admin_kind_change(admin->service, &admin_user_kind, &change.command, args->words[0],
+        is_update ? "updated" : "deleted", out));
+    if (is_update && admin_args_has(args, "role") &&
+        change.command.row.user.role == ACCESS_ROLE_NONE && !admin->is_dry_run &&
+        !change.command.row.user.is_restricted)
+        admin_advise(admin,
+            "note: without a role or an allow rule, user %s may send and receive in the whole "
+            "instance. "
+            "To take all its rights, delete it",
+            args->words[0]);
+    return ADMIN_DONE;
 }
 
 #define FLAG_SAVE                                                                                  \

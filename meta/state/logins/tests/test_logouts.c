@@ -1,6 +1,6 @@
 /* Goal: a token that was logged out never works again, however many follow it, and a dry run leaves
  * nothing behind. Method: commands applied to a store. */
-#include "meta/state/logins/logouts.h"
+#include "meta/state/logins/fsm_logout.h"
 #include "meta/state/tests/fsm_fixture.h"
 
 #define NOW_MS UINT64_C(1800000000000)
@@ -30,12 +30,12 @@ static struct meta_command logout_of(const struct logout *token)
 
 static bool works(struct logout token)
 {
-    return logouts_check(fixture.store, store_scratch(fixture.store), &token) == STATUS_OK;
+    return fsm_logout_check(fixture.store, store_scratch(fixture.store), &token) == STATUS_OK;
 }
 
 Test(logouts, an_ended_token_stays_ended_when_the_list_is_full)
 {
-    const uint64_t count = (uint64_t)3 * LOGOUTS_TOKENS_MAX;
+    const uint64_t count = (uint64_t)3 * FSM_LOGOUT_TOKENS_MAX;
 
     for (uint64_t i = 0; i < count; i++) {
         const struct logout token = { 7, NOW_MS + 1000 + i * 37 % count, i + 1 };

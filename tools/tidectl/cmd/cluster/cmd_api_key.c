@@ -31,7 +31,7 @@ static int list(struct admin *admin, UNUSED const struct admin_args *args)
             break;
         struct json_value *object = json_make_object();
         json_put_bytes(object, "name", key.name);
-        json_put_text(object, "role", cluster_role_name((enum cluster_role)key.role));
+        json_put_text(object, "role", api_key_role_name((enum cluster_role)key.role));
         api_json_put_time(object, "created", key.created_ms);
         cluster_json_time(object, "expires", key.expires_ms);
         json_append(array, object);
@@ -46,7 +46,7 @@ static int create(struct admin *admin, const struct admin_args *args)
 {
     const char *role = admin_args_text(args, "role", "");
     struct api_key key = { .name = bytes_from_text(args->words[0]),
-        .role = (uint8_t)cluster_role_of(
+        .role = (uint8_t)api_key_role_of(
             bytes_from_text(strcmp(role, "admin") == 0 ? "administrator" : role)),
         .expires_ms = admin_args_number(args, "expires", 0) };
     char secret[ADMIN_SECRET_BYTES], text[WHAT_BYTES + ADMIN_SECRET_BYTES], what[WHAT_BYTES];
@@ -70,7 +70,7 @@ static int create(struct admin *admin, const struct admin_args *args)
         return tool_print_dry_run(admin, what, "created");
     struct json_value *object = json_make_object();
     json_put_text(object, "name", args->words[0]);
-    json_put_text(object, "role", cluster_role_name((enum cluster_role)key.role));
+    json_put_text(object, "role", api_key_role_name((enum cluster_role)key.role));
     json_put_text(object, "key", text);
     json_put_text(object, "outcome", "created");
     if (!tool_is_json())

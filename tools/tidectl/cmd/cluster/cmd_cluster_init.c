@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "net/tls_key.h"
+#include "net/tls_context.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/first_node.h"
 
@@ -149,8 +150,16 @@ int cmd_cluster_adopt_ca(struct admin *admin, const struct admin_args *args)
     status = node_files_load(&files);
     if (status != STATUS_OK)
         return admin_operator_fail(admin, files.failed, status);
-    if (admin->is_dry_run)
+    if (admin->is_dry_run) {
+        struct tls_ca *ca;
+
+        status = tls_ca_load(admin->env, bytes_from_text(files.ca), bytes_from_text(key), &ca);
+        if (status != STATUS_OK)
+            return tool_fail(
+                ADMIN_USAGE, "cluster adopt-ca", NULL, "this is not the key of the cluster's CA");
+        tls_ca_destroy(ca);
         return adopt_print(admin, "would be adopted");
+    }
     enrol_authority_encode(&request,
         &(struct enrol_authority){ bytes_from_text(files.ca), bytes_from_text(key), BYTES_NONE });
     admin_meta_call(&meta, META_ADOPT, writer_slice(&request), admin_deadline_ns(admin), &answer);

@@ -7,8 +7,10 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "net/proto/access_rule.h"
 #include "net/proto/lite.h"
 #include "tools/admin/admin_text.h"
+#include "tools/admin/admin_usable.h"
 #include "tools/admin/messages/admin_search.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/messages/message_body.h"
@@ -339,6 +341,37 @@ static void send_print(
         json_as_number(json_get(result, "p99Ms")));
 }
 
+/* A client's send cannot be tried, so an operator tries it in the instance of the client's user. */
+static int try_as_client(struct send_run *sending, struct json_value **out)
+{
+    struct admin *admin = sending->admin;
+    struct admin_args args = *sending->args;
+    char instance[NAME_BYTES_MAX + 1] = "", error[ADMIN_ARGS_ERROR_BYTES];
+    const struct meta_row *user =
+        !admin_args_has(&args, "client") && admin_kind_reaches_cluster(admin)
+            ? admin_usable_client_user(admin->service)
+            : NULL;
+
+    if (user == NULL)
+        return send_as_client(sending, out);
+    const struct access_policy policy = ACCESS_POLICY_OF(&user->user);
+    struct access_question question = {
+        .actions = ACCESS_PUB, .resource = ACCESS_TOPIC, .name = bytes_from_text(sending->topic)
+    };
+    /* The address that the node would see is not known here, and rules may depend on it. */
+    if (!access_policy_allows(&policy, question))
+        admin_advise(admin, "note: the rules of the client's user may not allow this send");
+    ADMIN_VIEW_EACH (row, &admin->service->view, META_TABLE_INSTANCE) {
+        if (row->instance.id.value == user->user.instance.value)
+            (void)text_copy(instance, sizeof(instance), row->instance.name);
+    }
+    if (admin_args_set_at(&args, admin_args_index(&args, "instance"), instance, error) != STATUS_OK)
+        return send_as_client(sending, out);
+    struct send_run tried = *sending;
+    tried.args = &args;
+    return admin_message_send_all(&tried, out);
+}
+
 /* Unlike the operation, this also takes the body from a file, standard input or --size. */
 static int send_body(struct admin *admin, const struct admin_args *args)
 {
@@ -349,6 +382,7 @@ static int send_body(struct admin *admin, const struct admin_args *args)
     if (!admin_args_has(args, "body-base64"))
         ADMIN_TRY(message_body_get(admin, args, STDIN_FILENO, &sending->body));
     int code = admin_args_has(args, "instance") ? admin_message_send_all(sending, &result)
+               : admin->is_dry_run              ? try_as_client(sending, &result)
                                                 : send_as_client(sending, &result);
     return tool_print_result(admin, args, code, result, send_print);
 }

@@ -6,10 +6,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "tools/admin/admin_progress.h"
 #include "tools/admin/messages/admin_search.h"
 #include "tools/admin/messages/core/sort_keys.h"
@@ -132,11 +134,24 @@ static int total_ask(struct exporting *exporting)
     return ADMIN_DONE;
 }
 
+static int output_fail(const char *path)
+{
+    return tool_fail(ADMIN_FAILED, path, NULL, "cannot write the file: %s", strerror(errno));
+}
+
+static bool can_write(const char *path)
+{
+    char copy[ADMIN_PATH_BYTES];
+
+    (void)text_copy(copy, sizeof(copy), bytes_from_text(path));
+    return access(path, W_OK) == 0 || (errno == ENOENT && access(dirname(copy), W_OK) == 0);
+}
+
 /* Messages are private, so only the owner may read a new file. */
 static int output_open(struct exporting *exporting, const char *path)
 {
     if (exporting->admin->is_dry_run)
-        return ADMIN_DONE;
+        return path == NULL || can_write(path) ? ADMIN_DONE : output_fail(path);
     if (path == NULL) {
         exporting->out = stdout;
         return ADMIN_DONE;
@@ -144,7 +159,7 @@ static int output_open(struct exporting *exporting, const char *path)
     int file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     exporting->out = file < 0 ? NULL : fdopen(file, "w");
     if (exporting->out == NULL)
-        return tool_fail(ADMIN_FAILED, path, NULL, "cannot write the file: %s", strerror(errno));
+        return output_fail(path);
     return ADMIN_DONE;
 }
 

@@ -302,7 +302,7 @@ static int report(const struct importing *importing, int code)
 {
     char hint[256];
 
-    if (code != ADMIN_DONE && !importing->is_sending)
+    if (code != ADMIN_DONE && (!importing->is_sending || importing->admin->is_dry_run))
         return tool_fail(
             (enum admin_code)code, importing->name, "nothing was imported", "%s", importing->why);
     result_print(importing, code);
@@ -333,9 +333,10 @@ static int import_run(struct importing *importing)
     if (is_file && found.st_size > start)
         importing->input_bytes = (uint64_t)(found.st_size - start);
     signals_catch();
-    if (is_file || importing->admin->is_dry_run)
+    bool has_cluster = importing->sender.meta != NULL; /* A dry run also works without one. */
+    if (is_file || !has_cluster)
         code = pass_run(importing, false);
-    if (code != ADMIN_DONE || importing->admin->is_dry_run)
+    if (code != ADMIN_DONE || !has_cluster)
         return report(importing, code);
     if (is_file && lseek(importing->input, start, SEEK_SET) != start)
         return tool_fail(
@@ -375,7 +376,7 @@ int cmd_message_import(struct admin *admin, const struct admin_args *args)
         return tool_fail(ADMIN_USAGE, "--run-id", NULL, "use the id that the import has printed");
     ADMIN_TRY(input_open(&importing, admin_args_text(args, "file", "-")));
     arena_init(&importing.arena, admin->mem, LINE_ARENA_BYTES);
-    int code = admin->is_dry_run
+    int code = admin->is_dry_run && !admin_kind_reaches_cluster(admin)
                    ? ADMIN_DONE
                    : message_sender_open(&importing.sender, admin, args, args->words[0], detail);
     if (code == ADMIN_DONE)

@@ -9,7 +9,8 @@
 
 bool removal_can_ask(const struct admin *admin, const struct admin_args *args)
 {
-    return !admin->is_dry_run && !admin_args_has(args, "yes") && isatty(STDIN_FILENO);
+    return !admin->is_dry_run && !admin_args_has(args, "yes") && isatty(STDIN_FILENO) &&
+           isatty(STDERR_FILENO);
 }
 
 int removal_plan(struct admin *admin, const struct admin_args *args, struct json_value **out)

@@ -9,15 +9,15 @@
 
 #include "meta/state/store/store.h"
 
-#define LOGOUTS_TOKENS_MAX 64u
+#define FSM_LOGOUT_TOKENS_MAX 64u
 
 struct logout {
-    uint64_t login; /* of logouts_login() */
+    uint64_t login; /* of fsm_logout_login() */
     uint64_t expires_ms;
     uint64_t mark; /* the beginning of the token's MAC */
 };
 
-uint64_t logouts_login(struct bytes name);
+uint64_t fsm_logout_login(struct bytes name);
 /* Returns UNAUTHENTICATED if the token has ended. Any other failure is one of the store. */
-MUST_USE enum status logouts_check(
+MUST_USE enum status fsm_logout_check(
     struct store *store, struct arena *arena, const struct logout *token);

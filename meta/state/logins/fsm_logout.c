@@ -1,5 +1,5 @@
-/* See logouts.h. */
-#include "meta/state/logins/logouts.h"
+/* See fsm_logout.h. */
+#include "meta/state/logins/fsm_logout.h"
 
 #include "base/checksum.h"
 #include "meta/state/fsm_call.h"
@@ -11,11 +11,11 @@ struct ended {
     uint64_t floor_ms;
     struct {
         uint64_t expires_ms, mark;
-    } tokens[LOGOUTS_TOKENS_MAX + 1];
+    } tokens[FSM_LOGOUT_TOKENS_MAX + 1];
     uint32_t count;
 };
 
-uint64_t logouts_login(struct bytes name)
+uint64_t fsm_logout_login(struct bytes name)
 {
     return checksum_xxh3_seeded(name, 0) >> 2;
 }
@@ -25,7 +25,7 @@ static MUST_USE enum status decode(struct bytes item, struct ended *out)
     struct reader in = { item };
 
     TRY(reader_u64_le(&in, &out->floor_ms));
-    for (out->count = 0; reader_left(&in) > 0 && out->count < LOGOUTS_TOKENS_MAX; out->count++) {
+    for (out->count = 0; reader_left(&in) > 0 && out->count < FSM_LOGOUT_TOKENS_MAX; out->count++) {
         TRY(reader_u64_le(&in, &out->tokens[out->count].expires_ms));
         TRY(reader_u64_le(&in, &out->tokens[out->count].mark));
     }
@@ -53,7 +53,7 @@ static bool has_ended(const struct ended *ended, const struct logout *token)
     return token->expires_ms <= ended->floor_ms;
 }
 
-enum status logouts_check(struct store *store, struct arena *arena, const struct logout *token)
+enum status fsm_logout_check(struct store *store, struct arena *arena, const struct logout *token)
 {
     struct ended ended;
 
@@ -107,7 +107,7 @@ enum status fsm_logout(struct fsm_call *call)
         ended.tokens[at] = ended.tokens[at - 1];
     ended.tokens[at].expires_ms = token.expires_ms;
     ended.tokens[at].mark = token.mark;
-    if (ended.count > LOGOUTS_TOKENS_MAX)
+    if (ended.count > FSM_LOGOUT_TOKENS_MAX)
         ended.floor_ms = ended.tokens[--ended.count].expires_ms;
     return store_item_put(call->store, STORE_KIND_LOGOUTS, token.login,
         bytes_make(&ended, offsetof(struct ended, tokens) + ended.count * sizeof(ended.tokens[0])));
