@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/proto/growth.h"
 #include "net/proto/space.h"
@@ -327,6 +328,7 @@ static int remove_one(struct admin *admin, const struct admin_args *args, struct
     struct admin_removal sum = { 0 };
     char what[NAME_BYTES_MAX + 32];
 
+    ASSERT(bytes_equal_text(meta->instance.name, args->words[0]));
     (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
     if (admin->is_dry_run || must_be_empty)
         admin_removal_add_instance(admin, 0, &sum);
