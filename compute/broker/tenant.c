@@ -115,14 +115,19 @@ static struct fair_use connections_of(const struct broker *broker, const struct 
         .own = tenant->used.connection_count };
 }
 
-/* Some connections stay free, because a client must connect before it can name its instance. */
+/* Some connections stay free, because a client must connect before it can name its instance. The
+ * reserve for small instances ends before those, or greedy ones would use all of it. A connection
+ * with an incomplete send cannot be taken from them. */
 static bool admit_connection(
     struct broker *broker, struct tenant *tenant, enum tenant_urgency urgency)
 {
-    const struct fair_use use = connections_of(broker, tenant);
+    struct fair_use use = connections_of(broker, tenant);
+    uint64_t claimable = use.limit - use.limit / UNCLAIMED_PARTS;
 
+    if (urgency == TENANT_USUAL && use.total >= use.limit / 4 * 3)
+        use.limit = claimable;
     if (cluster_view_instance_count(broker->view) <= 1 ||
-        (admits(broker, use, 1, urgency) && use.total < use.limit - use.limit / UNCLAIMED_PARTS))
+        (admits(broker, use, 1, urgency) && use.total < claimable))
         return true;
     return (use.own > 0 && close_connection(broker, tenant, false)) ||
            take_connection(broker, tenant);

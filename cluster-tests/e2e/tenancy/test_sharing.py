@@ -64,7 +64,8 @@ def test_a_hundred_greedy_tenants_leave_space(new_cluster, cleanup):
         list(pool.map(take_all, greedy))
     assert metric(cluster, 'tidemq_compute_ceiling_hits_total{ceiling="connections"}') > 0
     with wire.Connection(cluster.address(), add_tenant(cluster, "new")) as connection:
-        assert connection.call(wire.SEND, b"hello", **SEND)["code"] == 0
+        answer = connection.call(wire.SEND, b"hello", **SEND)
+        assert answer["code"] == 0, answer["remark"]
         assert b"hello" in connection.call(wire.PULL, **PULL)["body"]
     assert peak_bytes(cluster) < 512 * MIB  # the least memory that a compute node should get
 
