@@ -80,15 +80,15 @@ def message_of(draft):
     return message
 
 
-def send_orderly(producer, draft):
-    """The library's own retry may use another queue. But its first send fails at once if its heartbeat is just opening the connection."""
+def send_connected(producer, send_now):
+    """The library's first send fails at once, without a request, if its own heartbeat is just opening the connection."""
     if not getattr(producer, "has_sent", False):
         producer.has_sent = True
         try:
-            return producer.send_orderly(message_of(draft), draft["selector"], retry_times=0)
+            return send_now()
         except Exception:
             time.sleep(CONNECT_SECONDS)
-    return producer.send_orderly(message_of(draft), draft["selector"], retry_times=0)
+    return send_now()
 
 
 def send_one(producer, kind, draft):
@@ -97,9 +97,9 @@ def send_one(producer, kind, draft):
             producer.send_oneway(message_of(draft))
             return {}
         if draft.get("selector") is None:
-            result = producer.send_sync(message_of(draft))
-        else:
-            result = send_orderly(producer, draft)
+            result = send_connected(producer, lambda: producer.send_sync(message_of(draft)))
+        else:  # The library's own retry may use another queue.
+            result = send_connected(producer, lambda: producer.send_orderly(message_of(draft), draft["selector"], retry_times=0))
     except Exception as error:
         return {"error": repr(error)}
     return {"id": result.msg_id, "offset": result.offset} if result.status == SendStatus.OK else {"error": result.status.name}
