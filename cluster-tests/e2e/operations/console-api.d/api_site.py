@@ -134,7 +134,7 @@ class Site:
     def call(self, login: str | None, name: str, headers: dict[str, str] | None = None, /, **values: Any) -> Answer:
         """Calls the route with this operationId. Values go into its path, and the rest into its query or body."""
         route = self.routes[name]
-        path = route.path.replace("{instance}", values.pop("instance", "default"))
+        path = route.path if name == "createInstance" else route.path.replace("{instance}", values.pop("instance", "default"))
         for key in [key for key in values if f"{{{key}}}" in path]:
             path = path.replace(f"{{{key}}}", quote(values.pop(key), safe=""))
         if route.method in {"POST", "PATCH"}:

@@ -27,6 +27,7 @@ def usual_values(route: Route, own: dict[str, str]) -> dict[str, Any]:
     if name in {"createTopic", "recallMessage", "grantRule", "revokeRule"}:
         values["topic"] = own["topic"]
     values |= {
+        "createInstance": {"instance": "new"},
         "createGroup": {"group": own["group"]},
         "createUser": {"user": own["user"]},
         "searchMessages": {"key": own["key"]},
@@ -41,7 +42,7 @@ def usual_values(route: Route, own: dict[str, str]) -> dict[str, Any]:
 def ask(site: Site, user: str, route: Route, values: dict[str, Any]) -> tuple[int, str]:
     subject = re.findall(r"{(\w+)}", route.path)[-1:]
     if "confirm" in route.names:
-        values = values | {"confirm": values[subject[0]]}
+        values = values | {"confirm": values.get(subject[0], "default")}
     answer = site.call(user, route.spec["operationId"], None, **values)
     return answer.status, answer.body.decode(errors="replace")
 
@@ -56,7 +57,8 @@ def probes(route: Route, own: dict[str, str], secrets: dict[str, list[str]]) -> 
     for name in NAMING:
         if name in route.names and not (name == "key" and route.method != "GET"):
             for secret in secrets.get(name, []):
-                if not (secret.startswith("%") and route.spec.get("x-command", "").startswith("acl")):  # no rule has such a name
+                # No rule and no new topic can have such a name.
+                if not (secret.startswith("%") and route.spec.get("x-command", "").startswith(("acl", "topic create"))):
                     yield usual_values(route, own) | {name: secret}, name
             if name == "id" and "topic" in route.names:  # the right topic must not help
                 for secret, topic in zip(secrets["id"], secrets["topic of id"], strict=True):

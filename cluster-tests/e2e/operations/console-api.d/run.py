@@ -35,7 +35,7 @@ def do(login: str, name: str, /, **values: Any) -> Any:
     if answer.status != HTTPStatus.OK:
         raise RuntimeError(f"{name} {str(values)[:200]}: {answer.status} {answer.body[:300]!r}")
     worked.add(name)
-    if is_change and not soon(lambda: (entry := newest_entry()) != before and entry["user"] == login, 10):
+    if is_change and not soon(lambda: (entry := newest_entry()) != before and entry["user"].split(":")[0] == login, 10):
         unaudited.append(name)
     if not answer.headers["content-type"].startswith("application/json"):
         return answer
@@ -201,7 +201,7 @@ def check_reports() -> None:
     wanted = [finding["id"] for finding in site.tidectl("cluster", "health")["findings"]]
     check([finding["id"] for finding in do(OPERATOR, "findings")["findings"]] == wanted, "the findings are those of tidectl")
     for name, route in site.routes.items():
-        if "x-command" not in route.spec or name == "audit":
+        if ("x-command" not in route.spec and name != "logout") or name == "audit":
             do(OPERATOR, name)
 
 
@@ -243,18 +243,30 @@ def check_messages(opened: dict[str, list[str]]) -> None:
     check(left == ["hiddeals"], "it commits its transaction", left)
 
 
+def check_instances() -> None:
+    site.secrets["@key"] = site.tidectl("api-key", "create", "pipeline", "--role", "administrator")["key"]
+    do("@key", "createInstance", instance="brief", replicas=1, shards=1)
+    do("@key", "updateInstance", instance="brief", maxDelay="1h")
+    check(do(OPERATOR, "showInstance", instance="brief")["maxDelayMs"] == 3_600_000, "an administrator creates and changes an instance")
+    do("@key", "deleteInstance", instance="brief", confirm="brief")
+    check("CERTIFICATE" in do(BOSS, "showEndpoints")["ca"] and do(BOSS, "showUser", user=BOSS)["admin"], "an admin reads its own data")
+    bearer = {"Authorization": f"Bearer {do(BOSS, 'login')['token']}"}
+    if [site.call(BOSS, name, bearer).status for name in ("logout", "session")] == [HTTPStatus.OK, HTTPStatus.UNAUTHORIZED]:
+        worked.add("logout")
+
+
 def check_guards(own: dict[str, str]) -> None:
     """Sends every change in ways that must be refused."""
     before = newest_entry()
-    changes = {name: route for name, route in site.routes.items() if route.method != "GET" and name != "login"}
+    changes = {name: route for name, route in site.routes.items() if route.method != "GET" and name not in {"login", "logout"}}
 
     def all_refused(what: str, status: int, login: str | None, headers: dict[str, str], confirm: bool = True) -> None:
         statuses = {}
         for name, route in changes.items():
             values = isolation.usual_values(route, own)
             if confirm and "confirm" in route.names:
-                values["confirm"] = values[route.path.split("/")[4].strip("{}")]
-            if confirm or route.spec.get("x-destructive"):
+                values["confirm"] = values.get(route.path.rsplit("{")[-1].split("}")[0], "default")
+            if confirm or (route.spec.get("x-destructive") and route.spec["x-right"] != "administrator"):
                 statuses[name] = site.call(login, name, headers, **values).status
         check(set(statuses.values()) == {status} and newest_entry() == before, what, statuses)
 
@@ -313,6 +325,7 @@ def main() -> None:
     check_messages(opened)
     newest.check_all(site, NARROW)
     check_reports()
+    check_instances()
     check_former_tenant()
     logins.check_audit(site, BOSS)
     logins.check_tokens(site)
