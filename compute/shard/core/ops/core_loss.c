@@ -110,9 +110,39 @@ void core_loss_begin(struct shard_core *core, struct consumption *group)
 
 /* ---- before a position moves, or messages are removed ---------------------------------------- */
 
+/* Expiry settles the offsets of open deliveries without counting them, because each still ends with
+ * an acknowledgement or a dead letter. A move ends them with neither, and their expired messages
+ * are not delivered again. The count is a bound, because some may have been finished before an
+ * earlier move. If the group is still behind `settled`, that is true of all of them. */
+static void count_expired_deliveries(
+    struct shard_core *core, const struct consumption *group, uint64_t from)
+{
+    const struct queue_index *index = &group->queue->index;
+    const struct queue_index_entry *entry =
+        queue_index_find_time(index, shard_core_expired_ms(core));
+
+    if (entry == NULL || group->next < group->settled)
+        return;
+    uint64_t end =
+        u64_min(group->settled, entry == queue_index_last(index) ? UINT64_MAX : entry[1].offset);
+    uint32_t before_count = consumption_count_below(group, u64_min(from, end));
+    uint32_t count = consumption_count_below(group, end) - before_count;
+    if (count > 0)
+        skip_write(core, group,
+            (struct record_skip){ .kind = RECORD_SKIP_EXPIRED,
+                .flags = RECORD_SKIP_IS_BOUND,
+                .from = from,
+                .end = end,
+                .count = count });
+}
+
 void core_loss_seek(struct shard_core *core, const struct consumption *group, uint64_t offset)
 {
-    if (group != NULL && offset < consumption_committed(group))
+    if (group == NULL)
+        return;
+    if (offset < group->settled && group->unacked_count > 0)
+        count_expired_deliveries(core, group, offset);
+    if (offset < consumption_committed(group))
         settle(core, group, RECORD_SKIP_FINISHED, consumption_committed(group));
 }
 

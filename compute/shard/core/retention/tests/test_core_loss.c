@@ -216,6 +216,21 @@ Test(core_loss, a_replay_and_a_new_group_lose_nothing)
     cr_expect_eq(lost(LOSS_RETENTION).count + lost(LOSS_RESET).count, 0);
 }
 
+Test(core_loss, a_reset_counts_the_open_delivery_of_an_expired_message)
+{
+    send(3);
+    (void)receive();
+    classic_wait(&test, 2 * RETENTION_MS);
+    (void)receive();
+    (void)receive();
+    cr_assert_eq(lost(LOSS_RETENTION).count, 2);
+    reset_to(GROUP_TO_EARLIEST);
+    cr_expect_eq(receive().attempt, 0);
+    reset_to(GROUP_TO_EARLIEST);
+    trim(core->next_position);
+    cr_expect_eq(lost(LOSS_RETENTION).count + lost(LOSS_RESET).count + dead_count(), 3);
+}
+
 Test(core_loss, a_retry_keeps_its_attempts_until_a_trim_makes_it_a_dead_letter)
 {
     send(2);
