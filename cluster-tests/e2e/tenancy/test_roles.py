@@ -137,6 +137,7 @@ def test_every_route_with_every_role(cluster, api):
               "viewer": cluster.add_user("viewer", "--role", "viewer"), "admin": cluster.add_user("admin", "--admin"),
               "plain": cluster.add_user("plain"), "stranger": cluster.add_user("stranger", "--role", "owner", "--instance", "other")}
     assert set(api.routes) == set(ALLOWED)
+    wait_until(lambda: api.call(logins["administrator"], "bill")[0] == 200, "billing has not begun")
     before, wrong = cluster.query("audit", "list"), []
     for name, (role, login) in itertools.product(sorted(set(api.routes) - {"login", "logout"}), logins.items()):
         status, answer = api.call(login, name, **arguments(api, name, message))
