@@ -261,8 +261,8 @@ static void state_dispatch(struct grpc_call_state *state)
         return;
     }
     state->is_dispatched = true;
-    if (method->kind == GRPC_SERVER_STREAM)
-        state_send_headers(state);
+    /* The response's headers go with its first message. Sent now, they would cost a long poll one
+     * more write, and its client one more wake-up. */
     method->on_message(&state->call, state->message, state->call.session->server->options.context);
     if (state->is_passing)
         state->message.base = NULL; /* its size is still accounted for */

@@ -432,7 +432,7 @@ SIM_SCENARIO(deadline_by_default_and_at_most)
     (void)raw_ask(&raw, stream, 2, bytes_make("\0\0\0\0\1x", 6), true);
     run_ms(fixture, 299000);
     cr_assert(!raw.is_done);
-    cr_assert_str_eq(raw.status, "200", "headers come at once");
+    cr_assert_str_empty(raw.status, "the headers wait for the first message");
     run_ms(fixture, 2000);
     cr_assert_str_eq(raw.code, "4");
     cr_assert_eq(g.ends.timeout, 2);
