@@ -4,7 +4,12 @@
 #include "base/assert.h"
 #include "net/proto/format.h"
 
-#define SMALL_BYTES_MAX  KIB(16) /* A larger block has enough repetitions of its own. */
+/* A larger block has enough repetitions of its own, and a dictionary nearly doubles the time that
+ * its compression takes. A few messages repeat little even if they are larger. */
+#define SMALL_BYTES_MAX  KIB(4)
+#define FEW_BYTES_MAX    KIB(16)
+#define FEW_COUNT_MAX    4u
+#define LEAD_COUNT_MAX   256
 #define SAMPLE_BYTES     KIB(128)
 #define SAMPLE_BYTES_MIN KIB(4)
 #define SAMPLE_COUNT_MAX 1024u
@@ -39,7 +44,24 @@ static uint64_t sample_bytes(const struct log_dictionary *self)
 
 static bool is_small(const struct raw_block *raw)
 {
-    return raw->message_count > 0 && raw->raw_bytes < SMALL_BYTES_MAX;
+    return raw->message_count > 0 &&
+           raw->raw_bytes < (raw->message_count <= FEW_COUNT_MAX ? FEW_BYTES_MAX : SMALL_BYTES_MAX);
+}
+
+/* Where most messages are in large blocks, the few small ones would gain little in all. */
+static bool is_worthwhile(const struct log_dictionary *self, const struct raw_block *raw)
+{
+    return is_small(raw) && self->small_lead_count >= 0;
+}
+
+static void update_lead(struct log_dictionary *self, const struct raw_block *raw)
+{
+    int32_t count = (int32_t)u64_min(raw->message_count, LEAD_COUNT_MAX);
+    int32_t lead = self->small_lead_count + (is_small(raw) ? count : -count);
+
+    self->small_lead_count = lead > LEAD_COUNT_MAX    ? LEAD_COUNT_MAX
+                             : lead < -LEAD_COUNT_MAX ? -LEAD_COUNT_MAX
+                                                      : lead;
 }
 
 /* ---- training, in a worker ------------------------------------------------------------------- */
@@ -212,7 +234,9 @@ struct compress_dictionary *log_dictionary_push(
         log_dictionary_retire(self);
         return NULL;
     }
-    if (!is_small(raw) || self->segment_bytes == 0 || format == NULL || *format < FORMAT_DICTIONARY)
+    update_lead(self, raw);
+    if (!is_worthwhile(self, raw) || self->segment_bytes == 0 || format == NULL ||
+        *format < FORMAT_DICTIONARY)
         return NULL;
     if (self->state == LOG_DICTIONARY_SAMPLING) {
         sample(self, raw);
@@ -243,7 +267,8 @@ static void update_carriers(struct log_dictionary *self, uint64_t durable_length
 
 static bool wants_carrier(const struct log_dictionary *self, const struct raw_block *raw)
 {
-    if (self->current == NULL || !is_small(raw) || self->durable_count < self->carrier_count ||
+    if (self->current == NULL || !is_worthwhile(self, raw) ||
+        self->durable_count < self->carrier_count ||
         self->small_since_bytes < sample_bytes(self) / APART_PARTS)
         return false;
     return self->carrier_count < carriers_needed(self) ||

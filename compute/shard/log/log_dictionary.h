@@ -28,7 +28,8 @@ struct log_dictionary {
 
     /* private */
     enum log_dictionary_state state;
-    int64_t counted_bytes; /* of small blocks while WAITING, and of all blocks while READY */
+    int64_t counted_bytes;    /* of small blocks while WAITING, and of all blocks while READY */
+    int32_t small_lead_count; /* recent messages in small blocks, less those in other blocks */
     struct log_training *training;
     struct compress_dictionary *current;
     uint8_t *carried; /* the start of a carrier's payload */
