@@ -17,8 +17,9 @@
 
 #include "base/env_uv/env_uv_private.h"
 
-#define GROWTH_SHARE 32 /* it asks again when the heap has grown by such a part */
-#define TRIM_NS      UINT64_C(5000000000)
+#define GROWTH_SHARE     32 /* it asks again when the heap has grown by such a part */
+#define REUSED_BYTES_MAX (16 << 20)
+#define TRIM_NS          UINT64_C(5000000000)
 
 static uintptr_t heap_end(void)
 {
@@ -36,6 +37,10 @@ void env_uv_heap_init(struct env_uv *uv)
 
 void env_uv_heap_keep_small(struct env *env)
 {
+    /* Otherwise libc gives each large read buffer back at once, and the kernel clears new pages
+     * for the next read. The regular trim gives them back when the reads have ended. */
+    (void)mallopt(M_MMAP_THRESHOLD, REUSED_BYTES_MAX);
+    (void)mallopt(M_TRIM_THRESHOLD, 4 * REUSED_BYTES_MAX);
     env_uv_of(env)->heap_trim_ns = env_turn_ns(env) + TRIM_NS;
 }
 
