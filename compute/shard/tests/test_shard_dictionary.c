@@ -124,6 +124,26 @@ Test(shard_dictionary, similar_messages_take_less_space_and_a_new_owner_reads_th
     cr_expect_eq(messages_left(&scene), MESSAGE_COUNT);
 }
 
+Test(shard_dictionary, a_shard_with_mostly_large_blocks_gets_none, .init = begin)
+{
+    static const uint8_t body[600] = { 0 };
+    struct record_message messages[8];
+
+    for (size_t i = 0; i < ARRAY_COUNT(messages); i++)
+        messages[i] = (struct record_message){ .body = bytes_make(body, sizeof(body)) };
+    for (uint32_t i = 0; i < MESSAGE_COUNT / 2; i++) {
+        struct one_send batch = { .op = { .topic = { 7 },
+                                      .messages = messages,
+                                      .message_count = ARRAY_COUNT(messages),
+                                      .head.done = on_one } };
+
+        shard_send_submit(scene.shard, &batch.op);
+        cr_assert(env_sim_run_while_not(scene.world, &batch.is_done, 5 * SECOND_NS));
+        send_alike(7, 1, 1);
+    }
+    cr_expect_eq(scene.link->dictionary_count, 0);
+}
+
 Test(shard_dictionary, an_earlier_format_gets_none)
 {
     open_with(FORMAT_DICTIONARY - 1);

@@ -1,6 +1,7 @@
 /* See load_plan.h. */
 #include "compute/shard/core/ops/loads/load_plan.h"
 
+#include "base/assert.h"
 #include "compute/shard/core/ops/loads/core_find.h"
 
 /* A plan is dense if it wants DENSE_BLOCKS of its first DENSE_SPAN blocks. With DENSE_MESSAGES in
@@ -8,6 +9,7 @@
 #define DENSE_SPAN     24u
 #define DENSE_BLOCKS   21u
 #define DENSE_MESSAGES 36u
+#define LOADED_BLOCKS  8u
 #define REACH_MAX      512u
 #define REACH_DECAY    8u   /* a guess that was long enough shrinks by this part */
 #define RUNS_MAX       128u /* for one wish; pages that disagree with the index could cause more */
@@ -166,6 +168,30 @@ void load_plan_add(struct shard_core *core, struct load_plan *plan, const struct
         if (run.count == 0 || !add_run(core, plan, wish, &run, &offset))
             return;
     }
+}
+
+/* Single blocks are in memory for other reasons, such as index pages. They end no gap. */
+static bool begins_loaded_range(struct shard_core *core, uint64_t position)
+{
+    for (uint32_t i = 0; i < LOADED_BLOCKS; i++) {
+        if (shard_core_block(core, position + i) == NULL)
+            return false;
+    }
+    return true;
+}
+
+void load_plan_fit_gap(struct shard_core *core, struct load_plan *plan)
+{
+    uint32_t count = 1;
+
+    ASSERT(plan->is_dense);
+    while (count <= LOAD_PLAN_BLOCKS_MAX && !begins_loaded_range(core, plan->first + count))
+        count++;
+    if (count > LOAD_PLAN_BLOCKS_MAX)
+        return;
+    load_plan_begin(plan, plan->first);
+    for (uint32_t i = 1; i < count; i++)
+        (void)load_plan_add_block(core, plan, plan->first + i);
 }
 
 void load_plan_learn(const struct load_plan *plan, struct queue_index *index)

@@ -52,5 +52,8 @@ bool load_plan_add_block(struct shard_core *core, struct load_plan *plan, uint64
 void load_plan_add_hint(struct shard_core *core, struct load_plan *plan, uint64_t position);
 /* Returns true if the plan lists most of the blocks at its beginning. */
 bool load_plan_is_dense(const struct load_plan *plan);
+/* Turns a dense plan into a list if its range would soon reach blocks that are in memory. Another
+ * queue's reader has then loaded them, and has begun a few blocks further on. */
+void load_plan_fit_gap(struct shard_core *core, struct load_plan *plan);
 /* Adjusts the guesses for a queue after a plan for it was chosen. */
 void load_plan_learn(const struct load_plan *plan, struct queue_index *index);

@@ -8,12 +8,14 @@
 #include "compute/shard/core/ops/loads/core_find.h"
 #include "compute/shard/core/ops/loads/core_tags.h"
 
-#define BATCH_MESSAGES   64u /* a stream gets so many, even if it asks for fewer at a time */
-#define RETRIES_MAX      64u /* of one queue in a plan */
-#define FILL_LOADS_MAX   4u  /* for one operation */
-#define FILL_CACHE_SHARE 4u  /* a batch is not filled beyond this part of the loaded blocks */
-#define BUSY_QUEUES      4u
-#define BUSY_MESSAGES    3u /* in each block, on average */
+#define BATCH_MESSAGES      64u /* a stream gets so many, even if it asks for fewer at a time */
+#define RETRIES_MAX         64u /* of one queue in a plan */
+#define FILL_LOADS_MAX      4u  /* for one operation */
+#define FILL_CACHE_SHARE    4u  /* a batch is not filled beyond this part of the loaded blocks */
+#define BUSY_QUEUES         4u
+#define BUSY_MESSAGES       3u    /* in each block, on average */
+#define TOGETHER_BLOCKS     1024u /* readers that are at most so far apart share their loads */
+#define TOGETHER_QUEUES_MAX 64u
 
 /* Each queue of a busy topic may look sparse. However, its blocks also hold the other queues, and
  * those are read at the same time. A list for each queue would load every block several times. */
@@ -44,6 +46,35 @@ static void add_in_order(struct shard_core *core, struct load_plan *plan, const 
 
 /* ---- pulls ----------------------------------------------------------------------------------- */
 
+/* At a low rate each block holds one message, so the queues of a topic take turns. If the group
+ * reads them side by side and together they fill most blocks, one range serves them all. Their
+ * lists would each make the storage node read the same part of its disk. */
+static bool is_read_together(
+    const struct shard_core *core, const struct shard_pull *op, uint64_t position)
+{
+    uint64_t message_count = 0, low = UINT64_MAX, high = 0;
+    uint32_t first = shard_state_queue_index(&core->state, op->topic, 0), count = 0;
+    const struct shard_queue *queue;
+
+    for (uint32_t i = first; i < first + TOGETHER_QUEUES_MAX &&
+                             (queue = shard_state_queue_at(&core->state, op->topic, i)) != NULL;
+        i++) {
+        const struct core_use *use = core_use_find(core, op->group, op->topic, queue->queue);
+
+        if (use == NULL || queue->index.count == 0)
+            continue;
+        uint64_t begin = queue_index_first(&queue->index)->position;
+        uint64_t at = u64_max(use->read_position, begin);
+        if (u64_max(at, position) - u64_min(at, position) > TOGETHER_BLOCKS)
+            continue;
+        count++;
+        message_count += queue->next_offset - queue->min_offset;
+        low = u64_min(low, begin);
+        high = u64_max(high, queue->last_position);
+    }
+    return count > 1 && message_count > (high - low) / 4 * 3;
+}
+
 static void plan_pull(struct shard_core *core, struct load_plan *plan, struct pull_work *work)
 {
     const struct shard_pull *op = work->op;
@@ -56,7 +87,8 @@ static void plan_pull(struct shard_core *core, struct load_plan *plan, struct pu
         plan->is_dense = true;
         return;
     }
-    if (is_stream && filter_takes_all(&op->filter) && is_busy(core, op->topic))
+    if (is_stream && filter_takes_all(&op->filter) &&
+        (is_busy(core, op->topic) || is_read_together(core, op, plan->first)))
         plan->is_dense = true;
     else
         add_in_order(core, plan, &op->head,
@@ -197,6 +229,8 @@ void load_reads_plan(struct shard_core *core, struct shard_waiter *waiter, struc
         out->is_dense = !waiter->is_one_block;
     if (out->is_dense || !out->may_hint)
         out->hints.count = 0;
+    if (out->is_dense)
+        load_plan_fit_gap(core, out);
     if (out->hints.count > 0)
         waiter->page_load_count = (uint8_t)(hint_load_count + 1);
 }

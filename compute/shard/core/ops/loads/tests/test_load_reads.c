@@ -3,6 +3,7 @@
  * follow the plans, as those of a shard do, and are counted. */
 #include "base/prng.h"
 #include "compute/shard/core/classic/core_read.h"
+#include "compute/shard/core/ops/core_use.h"
 #include "compute/shard/core/ops/loads/core_find.h"
 #include "compute/shard/core/ops/loads/load_reads.h"
 #include "compute/shard/core/ops/loads/core_page.h"
@@ -386,5 +387,47 @@ Test(load_reads, an_index_that_has_decayed_is_precise_again_after_a_checkpoint)
     cr_expect_geq(queue_of(0)->index.count, before + 99);
     uint64_t hash = shard_state_hash(&h.core.state);
     cr_expect_eq(harness_replay(&h, h.checkpoint - 1, true), hash);
+    harness_deinit(&h);
+}
+
+static void send_singly(uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        search_send(&h, TOPIC, i % 2, sent_count++, BODY_BYTES);
+        search_turn(&h);
+    }
+    empty_cache();
+}
+
+Test(load_reads, queues_that_take_turns_share_ranges_and_load_each_block_once)
+{
+    begin(&format, 0);
+    send_singly(2000);
+    for (uint32_t queue = 0; queue < 2; queue++)
+        cr_assert_not_null(
+            core_use_touch(&h.core, (struct group_id){ 0 }, (struct topic_id){ TOPIC }, queue));
+    pull_all(2);
+    cr_expect_eq(counts.messages, 2000);
+    cr_expect_geq(counts.ranges, 2000 / RANGE_BLOCKS / 2);
+    cr_expect_leq(counts.blocks, 2200);
+    harness_deinit(&h);
+}
+
+Test(load_reads, a_range_ends_before_blocks_that_are_in_memory)
+{
+    struct load_plan plan;
+
+    begin(&format, 0);
+    send_singly(200);
+    for (uint64_t position = 103; position < 150; position++)
+        harness_load(&h, position);
+    harness_load(&h, 10);
+    for (uint64_t first = 5; first <= 100; first += 95) {
+        load_plan_begin(&plan, first);
+        plan.is_dense = true;
+        load_plan_fit_gap(&h.core, &plan);
+        cr_expect_eq(plan.is_dense, first == 5);
+    }
+    cr_expect_eq(plan.blocks.count, 3);
     harness_deinit(&h);
 }
