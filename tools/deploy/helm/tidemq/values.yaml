@@ -35,6 +35,8 @@ meta:
 
 storage:
   replicas: 3
+  # Storage pods are added up to this number when the disks are forecast to fill. 0: none are added.
+  maxReplicas: 0
   minReadySeconds: 35
   volume: {size: 100Gi, storageClass: ""}
   resources:

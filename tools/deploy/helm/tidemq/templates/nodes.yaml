@@ -19,13 +19,14 @@ metadata:
   labels:
     {{- include "tidemq.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
+  annotations: {{ include "tidemq.setAnnotations" (list $ $one) }}
 spec:
   serviceName: {{ $name }}-{{ $role }}
   {{- if and $isCompute $.Values.autoscaling.enabled }}
   # The provisioner sets the replicas. Pod N is the node compute-N.
   ordinals: {start: 1}
   {{- else }}
-  replicas: {{ int $one.replicas }}
+  replicas: {{ include "tidemq.setReplicas" (list $ $one) }}
   {{- end }}
   # No voter is ready before a second one runs, and compute nodes come and go several at once.
   podManagementPolicy: Parallel
@@ -120,11 +121,8 @@ spec:
             - --advertise={{ $host }}
             - --zone={{ $zone | default "$(MACHINE)" }}
             {{- end }}
-            {{- if and (eq $role "meta") $.Values.autoscaling.enabled }}
-            - --provisioner=kubernetes
-            - --min-compute={{ int $.Values.compute.replicas }}
-            - --max-compute={{ int $.Values.autoscaling.maxReplicas }}
-            - --node-start={{ int $.Values.autoscaling.startSeconds }}s
+            {{- if eq $role "meta" }}
+            {{- include "tidemq.provisionerSettings" $ | nindent 12 }}
             {{- end }}
             {{- range $setting, $value := $values.settings }}
             - {{ printf "--%s=%s" $setting (toJson $value | trimAll "\"") | quote }}
@@ -150,22 +148,7 @@ spec:
             - --secret={{ $name }}-tokens
             - --kubernetes={{ $.Values.apiServer }}
             - --account=/var/run/account
-        {{- if $.Values.autoscaling.enabled }}
-        # Beside each metadata node, so that one is left when a machine fails. All do the same.
-        - name: provisioner
-          {{- include "tidemq.container" (list $ "tidemq-provisioner") | nindent 10 }}
-            - {name: account, mountPath: /var/run/account, readOnly: true}
-          resources: {{ toJson $.Values.tidectl.resources }}
-          args:
-            - --with=kubernetes
-            - --statefulset={{ $.Release.Namespace }}/{{ $name }}-compute
-            - --meta=127.0.0.1:9701
-            - --tls=/var/lib/tidemq/meta/operator
-            - --tls-wait=true
-            - --api=https://{{ $.Values.apiServer }}
-            - --api-ca=/var/run/account/ca.crt
-            - --api-token-file=/var/run/account/token
-        {{- end }}
+        {{- include "tidemq.provisionerContainer" $ | nindent 8 }}
         {{- end }}
       volumes:
         - name: tokens
@@ -197,7 +180,7 @@ spec:
         {{- with $values.volume.storageClass }}
         storageClassName: {{ quote . }}
         {{- end }}
-        resources: {requests: {storage: {{ $values.volume.size }}}}
+        resources: {requests: {storage: {{ include "tidemq.claimSize" (list $ $one) }}}}
   {{- end }}
 {{- end }}
 {{- end }}
