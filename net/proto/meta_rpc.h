@@ -36,6 +36,7 @@ enum meta_method {
     META_API_KEYS = 0x012a,  /* all of them, see api_key.h. Leader only */
     META_TRY = 0x012b,       /* as META_COMMAND, but nothing is stored, and no row is answered */
     META_COPIES = 0x0138,    /* how the segments' copies stand, see copies.h. Leader only */
+    META_STORAGE_WISH = 0x013c, /* the storage nodes that it wants, see space.h. Leader only */
 };
 
 /* ---- rows ------------------------------------------------------------------------------------ */

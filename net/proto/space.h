@@ -6,6 +6,8 @@
  *   META_STORED   instance u64; answer: the bytes that count u64, limit u64 (0: none), and the
  *                 bytes of deleted topics and groups that are still on disk u64. AGAIN: the leader
  *                 has not heard the storage nodes yet
+ *   META_STORAGE_WISH   answer: the total number of storage nodes that the leader has requested
+ *                 u32, or 0 if no request is open. An earlier version answers UNSUPPORTED
  *
  * Cold bytes count for the bill and for an instance's own limit. The default limit protects the
  * disks, so META_STORED adds the instance's cold bytes to it.
@@ -30,6 +32,7 @@
 #define SPACE_LIMIT_BYTES_MIN MIB(1)
 #define SPACE_LIMIT_DEFAULT   UINT64_MAX /* in an update, where 0 is "as it is" */
 #define SPACE_REPORT_BYTES    36u        /* without its groups */
+#define SPACE_NODES_MAX       256u       /* the highest value of max-storage */
 
 struct space_report {
     struct uuid node;
@@ -85,6 +88,15 @@ static inline uint64_t space_interval_ms(uint64_t segment_count)
  * `max_storage_bytes` is 0. */
 void space_purged_text(uint64_t purged_bytes, uint64_t max_storage_bytes, uint64_t retention_ms,
     char out[SPACE_PURGED_TEXT_BYTES]);
+
+/* Reads an answer to META_STORAGE_WISH. Returns 0 if it is malformed. */
+static inline uint32_t space_wish_decode(struct bytes answer)
+{
+    struct reader in = { answer };
+    uint32_t count;
+
+    return reader_u32_le(&in, &count) == STATUS_OK && count <= SPACE_NODES_MAX ? count : 0;
+}
 
 void space_report_encode(struct writer *out, const struct space_report *report);
 /* *segment_count: of groups, all of which are well formed. */

@@ -2,6 +2,7 @@
 #include "tools/provisioner/core/wish.h"
 
 #include "base/text.h"
+#include "net/proto/space.h"
 
 #define PORT_STEP 100u
 
@@ -50,6 +51,16 @@ uint32_t wish_replicas(const struct wish *wish)
     for (uint32_t i = 0; i < wish->running_count && highest > 0; i++)
         highest = u32_max(highest, wish->running[i].ordinal);
     return highest;
+}
+
+void wish_take_storage(struct wish *wish, enum status status, struct bytes answer)
+{
+    wish->storage_count = status == STATUS_OK ? space_wish_decode(answer) : 0;
+}
+
+uint32_t wish_storage_count(const struct wish *wish)
+{
+    return wish->storage_count;
 }
 
 static const char *put_word(

@@ -15,6 +15,7 @@ struct wish {
         uint32_t id, ordinal;
     } running[WISH_NODES_MAX];
     uint32_t running_count;
+    uint32_t storage_count; /* see wish_storage_count() */
 };
 
 /* True: the row concerns a provisioner. */
@@ -22,6 +23,12 @@ bool wish_take(struct wish *wish, const struct meta_row *row);
 /* How many pods a StatefulSet needs whose ordinals start at 1. It can only cut from the end, so a
  * node that is not wanted keeps its pod while a higher one is needed. 0: the cluster names none. */
 uint32_t wish_replicas(const struct wish *wish);
+
+/* Takes the outcome of a call of META_STORAGE_WISH. A failed call leaves no wish. */
+void wish_take_storage(struct wish *wish, enum status status, struct bytes answer);
+/* The total number of storage nodes that the leader wants, or 0 for no wish. The wish ends when the
+ * nodes have joined, and a new leader may not renew it. So it is never a reason to stop a node. */
+uint32_t wish_storage_count(const struct wish *wish);
 
 /* A container's template for one node: ${name}, ${token} and ${port:P} (P + 100 (ordinal - 1), as
  * nodes on one host count) are put in. NULL, or what is wrong with it. */

@@ -52,6 +52,21 @@ Test(wish, the_end_of_a_former_node_of_a_name_does_not_end_the_present_one)
     cr_assert_eq(wish_replicas(&wish), 1);
 }
 
+Test(wish, storage_nodes_are_wanted_only_by_a_valid_answer)
+{
+    const struct bytes six = BYTES_LITERAL("\6\0\0\0 and a later field");
+
+    cr_assert_eq(wish_storage_count(&wish), 0);
+    wish_take_storage(&wish, STATUS_OK, six);
+    cr_assert_eq(wish_storage_count(&wish), 6);
+    wish_take_storage(&wish, STATUS_UNSUPPORTED, six);
+    cr_assert_eq(wish_storage_count(&wish), 0, "the leader runs an earlier version");
+    wish_take_storage(&wish, STATUS_OK, BYTES_LITERAL("\6\0"));
+    cr_assert_eq(wish_storage_count(&wish), 0);
+    wish_take_storage(&wish, STATUS_OK, BYTES_LITERAL("\1\1\0\0"));
+    cr_assert_eq(wish_storage_count(&wish), 0, "no limit allows 257 nodes");
+}
+
 Test(wish, templates)
 {
     static const struct {
