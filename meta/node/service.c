@@ -158,6 +158,8 @@ static void put_nodes(struct writer *out, void *context)
         forecast_put_alarms(space_forecast(node->space), out);
         growth_alarms_put(grower_alarms(node->grower), out);
     }
+    if (node->sm.now == NODE_SERVING && node->reconcile.is_leading)
+        successors_put(&node->authority.successors, node->store, env_now_ms(node->env), out);
     for (uint32_t i = 0; node->reconcile.is_leading && i < lease->count; i++) {
         const struct lease_node *other = &lease->nodes[i];
 

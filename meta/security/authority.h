@@ -6,6 +6,7 @@
  *   authority_duty.c    the leader's part: a new cluster's first things, the CA's own dates */
 #pragma once
 
+#include "meta/replicas/successors.h"
 #include "meta/security/seal_keeper.h"
 #include "net/program/node_identity.h"
 #include "net/proto/enrol.h"
@@ -36,6 +37,8 @@ struct authority {
     /* Responds with NOT_LEADER and the leader's address. */
     void (*redirect)(void *context, struct rpc_request *request);
     void *context;
+
+    struct successors successors; /* out */
 
     /* private */
     uint32_t inflight_count, duty_count; /* commands: of calls, and of the leader's own */

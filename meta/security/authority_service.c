@@ -197,6 +197,10 @@ static MUST_USE enum status admit(struct authority *authority, const struct enro
     if (authority->inflight_count >= INFLIGHT_MAX || ++authority->second_count > PER_SECOND_MAX)
         return STATUS_OVERLOAD;
     TRY(prove(authority, request, why));
+    *why = "the name is taken by a silent node, which has to be removed first: `tidectl cluster "
+           "health` says whether that is safe";
+    TRY(successors_note(
+        &authority->successors, authority->store, out, env_now_ms(authority->env)));
     TRY(authority_open(authority, &ca, why)); /* no use is spent where nothing can be issued */
     tls_ca_destroy(ca);
     return STATUS_OK;
@@ -276,6 +280,22 @@ static void on_tokens(struct rpc_request *rpc, void *context)
     answer(authority, rpc, status, &out, NULL);
 }
 
+static void on_replacement(struct rpc_request *rpc, void *context)
+{
+    struct authority *authority = (struct authority *)context;
+    uint8_t bytes[sizeof(struct replacement_answer)];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct replacement_answer found;
+    enum status status = authority_leads(authority);
+
+    if (status == STATUS_OK)
+        status = successors_find(&authority->successors, authority->store, rpc->payload,
+            env_now_ms(authority->env), &found);
+    if (status == STATUS_OK)
+        writer_copy(&out, &found, sizeof(found));
+    answer(authority, rpc, status, &out, NULL);
+}
+
 static void adopt_on_done(struct propose_command *op)
 {
     struct pending *pending = CONTAINER_OF(op, struct pending, op);
@@ -344,5 +364,6 @@ void authority_register(struct authority *authority, struct rpc_server *server)
     rpc_server_handle(server, META_CERTIFY, ROLE(STORAGE) | ROLE(COMPUTE) | ROLE(OPERATOR),
         on_certify, authority);
     rpc_server_handle(server, META_TOKENS, ROLE(OPERATOR), on_tokens, authority);
+    rpc_server_handle(server, REPLACEMENT_ASK, ROLE(OPERATOR), on_replacement, authority);
     rpc_server_handle(server, META_ADOPT, ROLE(OPERATOR), on_adopt, authority);
 }

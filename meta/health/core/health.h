@@ -98,6 +98,7 @@ struct health_node {
     int64_t clock_ahead_ms;  /* of the tool's clock */
     uint64_t clock_error_ms; /* of that figure */
     bool is_stalled;         /* the leader says that one of its shards takes no writes */
+    uint8_t replacement;     /* the leader's enum replacement_state */
     bool has_answered;       /* else all below is zero */
     struct uuid cuts[HEALTH_CUTS_MAX]; /* nodes that do not answer it */
     uint32_t cut_count;

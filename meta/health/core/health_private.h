@@ -42,6 +42,8 @@ bool health_judge_restored(struct health_judge *judge, uint32_t member);
 void health_judge_links(struct health_judge *judge);
 /* Rewrites the finding of a lost node whose process exists. `node` may be NULL. */
 void health_say_blocked(struct health_judge *judge, const struct health_node *node);
+/* The same while a newcomer waits for the node's name. */
+void health_say_replacement(struct health_judge *judge, const struct health_node *node);
 void health_judge_voters(struct health_judge *judge);
 void health_judge_storage(struct health_judge *judge);
 void health_judge_bucket(struct health_judge *judge);

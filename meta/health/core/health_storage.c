@@ -26,6 +26,7 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
             TEXT(row->name));
         health_say_start(judge, "start", row);
         health_say_blocked(judge, node);
+        health_say_replacement(judge, node);
     } else if (health_node_has(judge->facts, node, HEALTH_DISK_FAILED)) {
         FIND(judge, HEALTH_DISK_FAILED, row->name,
             "A write to the disk of this storage node failed. The node accepts no more writes.");

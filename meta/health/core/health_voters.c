@@ -120,6 +120,7 @@ static void judge_member(struct health_judge *judge, const struct voters_member 
                 TEXT(member->name));
         health_say_start(judge, "start", &node);
         health_say_blocked(judge, health_node_of(judge->facts, member->node));
+        health_say_replacement(judge, health_node_of(judge->facts, member->node));
     } else if (!judge->facts->has_leader) {
         return;
     } else if (member->is_alive && member->hash == VOTERS_HASH_DIFFERS) {
