@@ -7,11 +7,14 @@
  *   this is the first host of --join          `cluster init`
  *   else                                      wait for the token
  *
- * So a first node that has lost its disk makes no second cluster. */
+ * So a first node that has lost its disk makes no second cluster. On Kubernetes, the tokens end with
+ * the release while its claims stay. So a claim that was in use also shows that a cluster exists. */
 #include "base/text.h"
 #include "net/address.h"
+#include "tools/admin/cluster/claim_use.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/first_node.h"
+#include "tools/tidectl/cmd/cluster/kubernetes.h"
 
 #define LOOK_MS 200u
 
@@ -23,8 +26,46 @@ const struct admin_flag cmd_container_prepare_flags[] = {
     ADMIN_FLAG(
         TEXT, "node", "NAME", "name of this node, if it creates the cluster (default meta-1)"),
     ADMIN_FLAG(TEXT, "zone", "ZONE", "zone of this node, if it creates the cluster"),
+    ADMIN_FLAG(TEXT, "release", "NAME", "create no cluster if a claim of this Helm release is used"),
+    ADMIN_FLAG(TEXT, "kubernetes", "HOST:PORT", "Kubernetes API server"),
+    ADMIN_FLAG(
+        TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
     { 0 },
 };
+
+static int claims_check(struct admin *admin, const struct admin_args *args, bool *is_used)
+{
+    const struct kubernetes_server server = { admin_args_text(args, "kubernetes", NULL),
+        admin_args_text(args, "account", NULL) };
+    const char *release = admin_args_text(args, "release", NULL);
+    struct json_value *list = NULL;
+    uint64_t http_status = 0;
+    char path[512];
+
+    if (release == NULL)
+        return ADMIN_DONE;
+    if (server.address == NULL || server.account == NULL ||
+        !kubernetes_name_is_good(bytes_from_text(release)) ||
+        !text_format(path, sizeof(path),
+            "persistentvolumeclaims?labelSelector=app.kubernetes.io/name%%3Dtidemq,"
+            "app.kubernetes.io/instance%%3D%s",
+            release))
+        return tool_fail(ADMIN_USAGE, "--release", NULL,
+            "this flag must be a release's name, and needs --kubernetes and --account");
+    int code = kubernetes_call(admin, &server,
+        &(struct kubernetes_request){ "GET", "api/v1", path, NULL }, &http_status, &list);
+    const struct json_value *claims = json_get(list, "items");
+    for (size_t i = 0; i < json_count(claims); i++)
+        *is_used |= claim_use_mark(json_at(claims, i)) != NULL;
+    json_release(list);
+    if (code == ADMIN_DONE && http_status != 200)
+        return tool_fail(ADMIN_FAILED, "claims", NULL, "Kubernetes returned status %u",
+            (unsigned)http_status);
+    if (*is_used)
+        tool_say("other claims of this release have the data of a cluster, so this node creates "
+                 "none. To start an empty cluster, delete all claims of the release");
+    return code;
+}
 
 /* The context of this container: every voter keeps an operator's certificate in its directory. */
 static int context_make(const struct admin_args *args, struct admin_context *out, bool *is_first)
@@ -77,16 +118,19 @@ int cmd_container_prepare(struct admin *admin, const struct admin_args *args)
     const char *tokens = admin_args_text(args, "tokens", "");
     const char *step = "join", *sentence = "the node joins the existing cluster";
     struct admin_context context = { 0 };
-    bool is_first = false;
+    bool is_first = false, is_used = false;
 
     ADMIN_TRY(context_make(args, &context, &is_first));
     /* A slip here would make a second cluster. */
     if (!first_node_has_file(tokens, ".") || tokens[0] == 0)
         return tool_fail(
             ADMIN_USAGE, "--tokens", NULL, "this flag must name an existing directory");
-    if (first_node_has_file(first.data, "node.conf")) {
+    bool is_node = first_node_has_file(first.data, "node.conf");
+    if (!is_node && is_first && !first_node_has_file(tokens, "meta"))
+        ADMIN_TRY(claims_check(admin, args, &is_used));
+    if (is_node) {
         step = "none", sentence = "the node already exists";
-    } else if (is_first && !first_node_has_file(tokens, "meta")) {
+    } else if (is_first && !is_used && !first_node_has_file(tokens, "meta")) {
         step = "init", sentence = "the node creates a new cluster";
         ADMIN_TRY(first_node_make(admin, &first));
     } else if (!first_node_has_file(tokens, "meta") && !admin->is_dry_run) {

@@ -1,0 +1,12 @@
+/* Lets a metadata or storage pod with a new claim replace its silent old self. The claims' marks
+ * show that a claim is new (core/claim_marks.h), and the leader says when the old node may be
+ * removed (net/proto/replacement.h). Each step is idempotent, so several provisioners may run. */
+#pragma once
+
+#include "tools/admin/admin_meta.h"
+#include "tools/provisioner/api.h"
+
+/* `release` is the label app.kubernetes.io/instance. Returns NULL, or what is wrong. It does
+ * nothing if it was called a few seconds ago. */
+const char *lost_claims_look(
+    struct admin_meta *meta, struct api *api, const char *namespace_name, const char *release);
