@@ -99,6 +99,18 @@ void events_service_look(struct events_service *events)
         note(events, &record, leader_on_done);
 }
 
+void events_service_storage_scaled(
+    struct events_service *events, uint32_t from_count, uint32_t to_count, const char *reason)
+{
+    const struct events_record record = { .type = EVENTS_STORAGE_SCALED,
+        .from = from_count,
+        .to = to_count,
+        .detail = bytes_from_text(reason) };
+
+    if (may_note(events))
+        note(events, &record, NULL);
+}
+
 void events_service_backup(struct events_service *events, struct uuid caller, uint32_t secret_count)
 {
     if (!may_note(events))

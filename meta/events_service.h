@@ -25,6 +25,9 @@ struct events_service {
 void events_service_on_read(struct rpc_request *request, void *context);
 /* Now and then: a new leader says so. */
 void events_service_look(struct events_service *events);
+/* The leader has requested storage nodes. */
+void events_service_storage_scaled(
+    struct events_service *events, uint32_t from_count, uint32_t to_count, const char *reason);
 /* For the audit: an operator takes a backup. */
 void events_service_backup(
     struct events_service *events, struct uuid caller, uint32_t secret_count);

@@ -584,7 +584,8 @@ uint64_t space_segment_bytes(struct space *space, struct segment_id id)
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-struct space *space_create(struct env *env, struct propose *propose, struct reconcile *reconcile)
+struct space *space_create(struct env *env, struct propose *propose, struct reconcile *reconcile,
+    uint64_t forecast_interval_ms)
 {
     struct space *space = (struct space *)mem_alloc(env->mem, sizeof(*space));
 
@@ -592,6 +593,7 @@ struct space *space_create(struct env *env, struct propose *propose, struct reco
     space->propose = propose;
     space->reconcile = reconcile;
     space->forecast.mem = env->mem;
+    space->forecast.interval_ms = forecast_interval_ms;
     space->segments = space->hot_segments = (struct tallies){ .mem = env->mem };
     space->stored = space->deleted = space->hot = space->hot_deleted =
         (struct tallies){ .mem = env->mem, .is_sum = true };

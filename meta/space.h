@@ -14,7 +14,8 @@
 
 struct space;
 
-struct space *space_create(struct env *env, struct propose *propose, struct reconcile *reconcile);
+struct space *space_create(struct env *env, struct propose *propose, struct reconcile *reconcile,
+    uint64_t forecast_interval_ms);
 void space_destroy(struct space *space); /* nothing in flight */
 /* META_SPACE or META_STORED. OK: it was answered; otherwise the caller does. */
 MUST_USE enum status space_on_call(struct space *space, struct rpc_request *request);

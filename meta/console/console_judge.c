@@ -124,6 +124,9 @@ static void judge_node(struct judge *judge, const struct health_node *node)
         { HEALTH_PARKED, "", "has parked transactions, which wait for a commit or a rollback" },
         { HEALTH_TOO_FEW_NODES, "",
             "reports that compute nodes are missing. `tidectl cluster health` says why" },
+        { HEALTH_STORAGE_AT_LIMIT, "", "needs more storage nodes than max-storage allows" },
+        { HEALTH_STORAGE_LATE, "", "has requested storage nodes that have not joined in time" },
+        { HEALTH_STORAGE_WAITS, "", "requests no storage node while one is down or draining" },
         { HEALTH_SHARD_OVERLOADED, "",
             "reports a load that scaling cannot relieve. `tidectl cluster health` names its "
             "topic" },

@@ -375,7 +375,8 @@ void metadata_node_assemble(struct metadata_node *node)
     node->reconcile.distrusts_silence = succession_distrusts_silence;
     node->reconcile.context = &node->voters;
     node->scaler = scaler_create(node->env, &node->propose, &node->reconcile, config);
-    node->space = space_create(node->env, &node->propose, &node->reconcile);
+    node->space =
+        space_create(node->env, &node->propose, &node->reconcile, config->forecast_interval_ms);
     node->biller =
         biller_create(node->env, &node->propose, &node->reconcile, node->space, config->bill_speed);
     node->sleep = sleep_create(node->env, &node->propose, &node->reconcile, node->biller,
@@ -399,6 +400,8 @@ void metadata_node_assemble(struct metadata_node *node)
         .propose = &node->propose,
         .reconcile = &node->reconcile,
         .name = config->name };
+    node->storage_scaler =
+        (struct storage_scaler){ config, &node->reconcile, node->space, &node->events };
     assemble_security(node);
     assemble_recovery(node);
     assemble_voters(node);
@@ -471,6 +474,7 @@ static void on_housekeeping(struct env_timer *timer)
     authority_duty_look(&node->authority);
     service_screen(node);
     events_service_look(&node->events);
+    storage_scaler_look(&node->storage_scaler);
     metadata_node_zone_look(node);
     if (node->options.tls != NULL)
         tls_context_set_time(node->options.tls, cluster_clock_ms(&node->propose.clock));

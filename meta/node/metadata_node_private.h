@@ -9,6 +9,7 @@
 #include "meta/elastic/opener.h"
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
+#include "meta/elastic/storage_scaler.h"
 #include "meta/events_service.h"
 #include "meta/lifecycle.h"
 #include "meta/points/points.h"
@@ -109,6 +110,7 @@ struct metadata_node {
     struct biller *biller;
     struct sleep *sleep;
     struct grower *grower;
+    struct storage_scaler storage_scaler;
     struct opener *opener;
     struct space *space;
     struct seal_keeper *keeper;

@@ -226,6 +226,8 @@ static void on_duty(struct rpc_request *request, void *context)
         status = grower_on_report(node->grower, request);
     else if (request->method == META_COPIES)
         status = replicator_on_call(node->replicator, request);
+    else if (request->method == META_STORAGE_WISH)
+        status = storage_scaler_on_call(&node->storage_scaler, request);
     else if (request->method == META_SPACE || request->method == META_STORED)
         status = space_on_call(node->space, request);
     else
@@ -313,6 +315,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_SPACE, STORAGE, on_duty, node);
     rpc_server_handle(server, POINT_WANTED, STORAGE, on_point_wanted, node);
     rpc_server_handle(server, META_STORED, READERS, on_duty, node);
+    rpc_server_handle(server, META_STORAGE_WISH, READERS, on_duty, node);
     rpc_server_handle(server, META_COPIES, READERS, on_duty, node);
     rpc_server_handle(server, META_METER, NODES, on_duty, node);
     rpc_server_handle(server, META_SEAL_KEY, META, seal_keeper_on_request, node->keeper);

@@ -44,6 +44,8 @@ enum events_ring {
  *   group.messages_lost    of a group. to: how many; from: twice the enum loss_cause, and 1 more if
  *                          that number is an upper bound; detail: the topic
  *   cluster.format, compute.scaled, instance.scaled: from, to
+ *   storage.scaled    from, to: nodes; detail: why. Its ring is the one in which earlier versions
+ *                     keep an unknown event, so it needs no format
  *   instance.grown    from, to: shards
  *   topic.grown       from, to: queues. topic.opened: the queues that producers are offered */
 #define EVENTS_LIST(X)                                                                             \
@@ -78,7 +80,8 @@ enum events_ring {
     X(31, BUCKET_DETACHING, "bucket.detaching", LASTING)                                           \
     X(32, BUCKET_DETACHED, "bucket.detached", LASTING)                                             \
     X(33, GROUP_MESSAGES_LOST, "group.messages_lost", PASSING)                                     \
-    X(34, TRANSACTION_EXPIRED, "transaction.expired", PASSING)
+    X(34, TRANSACTION_EXPIRED, "transaction.expired", PASSING)                                     \
+    X(35, STORAGE_SCALED, "storage.scaled", PASSING)
 
 enum events_type {
 #define EVENTS_ENUM(number, NAME, name, ring) EVENTS_##NAME = number,

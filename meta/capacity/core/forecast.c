@@ -175,12 +175,13 @@ void forecast_clear(struct forecast *forecast)
 {
     drop_shards(forecast, UINT64_MAX);
     drop_instances(forecast);
-    *forecast = (struct forecast){ .mem = forecast->mem };
+    *forecast = (struct forecast){ .mem = forecast->mem, .interval_ms = forecast->interval_ms };
 }
 
 bool forecast_begin(struct forecast *forecast, uint64_t now_ms)
 {
-    if (now_ms < forecast->sampled_ms + FORECAST_SAMPLE_MS)
+    ASSERT(forecast->interval_ms > 0);
+    if (now_ms < forecast->sampled_ms + forecast->interval_ms)
         return false;
     drop_instances(forecast); /* The previous sample may have failed before its end. */
     forecast->elapsed_ms = now_ms - forecast->sampled_ms;
@@ -195,7 +196,7 @@ void forecast_add_instance(struct forecast *forecast, const struct meta_instance
     struct forecast_instance *added =
         (struct forecast_instance *)mem_alloc(forecast->mem, sizeof(*added));
 
-    ASSERT(forecast->elapsed_ms >= FORECAST_SAMPLE_MS); /* A sample has begun. */
+    ASSERT(forecast->elapsed_ms >= forecast->interval_ms); /* A sample has begun. */
     *added = (struct forecast_instance){ .id = instance->id.value,
         .retention_ms = instance->retention_ms,
         .replicas = instance->replicas,

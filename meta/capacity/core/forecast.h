@@ -14,7 +14,6 @@
 #include "net/proto/meta_rpc.h"
 #include "net/proto/probe.h"
 
-#define FORECAST_SAMPLE_MS   60000u
 #define FORECAST_SAMPLES_MIN 30u /* until the first prediction */
 #define FORECAST_ALARMS_MAX  32u
 
@@ -37,7 +36,9 @@ struct forecast_disks {
 };
 
 struct forecast {
-    struct mem *mem;                                   /* in: borrowed; the rest is zero at first */
+    struct mem *mem;      /* in: borrowed */
+    uint64_t interval_ms; /* in: between two samples; the rest is zero at first */
+
     struct forecast_alarm alarms[FORECAST_ALARMS_MAX]; /* out: the soonest comes first */
     uint32_t alarm_count;
 

@@ -401,6 +401,7 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
         if (!facts->shards[i].row.is_asleep)
             judge_shard(&judge, &facts->shards[i]);
     }
+    health_judge_storage_scaling(&judge);
     for (uint32_t i = 0; i < facts->alarm_count; i++)
         health_judge_forecast(&judge, &facts->alarms[i]);
     for (uint32_t i = 0; i < facts->held_count; i++)

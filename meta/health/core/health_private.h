@@ -46,6 +46,7 @@ void health_say_blocked(struct health_judge *judge, const struct health_node *no
 void health_say_replacement(struct health_judge *judge, const struct health_node *node);
 void health_judge_voters(struct health_judge *judge);
 void health_judge_storage(struct health_judge *judge);
+void health_judge_storage_scaling(struct health_judge *judge);
 void health_judge_bucket(struct health_judge *judge);
 void health_judge_zones(struct health_judge *judge);
 void health_judge_groups(struct health_judge *judge);

@@ -28,6 +28,15 @@ static uint64_t gauge(const struct probe *probe, const char *name)
     return probe_gauge(probe, name, "", 0);
 }
 
+static void read_storage_scaling(const struct probe *probe, struct health_node *node)
+{
+    node->storage_max_count = (uint32_t)gauge(probe, "tidemq_meta_storage_max");
+    node->storage_wanted_count = (uint32_t)gauge(probe, "tidemq_meta_storage_wanted");
+    node->detects[HEALTH_STORAGE_AT_LIMIT] = gauge(probe, "tidemq_meta_storage_limited") != 0;
+    node->detects[HEALTH_STORAGE_LATE] = gauge(probe, "tidemq_meta_storage_late") != 0;
+    node->detects[HEALTH_STORAGE_WAITS] = gauge(probe, "tidemq_meta_storage_waiting") != 0;
+}
+
 void health_node_read(const struct probe *probe, struct health_node *node)
 {
     static const char *const labels[HEALTH_CERTIFICATES] = { "certificate=\"node\"",
@@ -89,6 +98,7 @@ void health_node_read(const struct probe *probe, struct health_node *node)
     node->detects[HEALTH_PARKED] = gauge(probe, "tidemq_compute_transactions_parked_count") != 0;
     node->detects[HEALTH_TOO_FEW_NODES] = gauge(probe, "tidemq_meta_compute_missing") != 0;
     node->detects[HEALTH_SHARD_OVERLOADED] = gauge(probe, "tidemq_meta_topics_overloaded") != 0;
+    read_storage_scaling(probe, node);
 }
 
 const struct health_node *health_node_of(const struct health_facts *facts, struct uuid uuid)

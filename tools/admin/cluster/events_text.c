@@ -73,6 +73,9 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
     else if (type == EVENTS_COMPUTE_SCALED)
         SAY("the wanted number of compute nodes changed from %" PRIu64 " to %" PRIu64, record->from,
             record->to);
+    else if (type == EVENTS_STORAGE_SCALED)
+        SAY("the wanted number of storage nodes rose from %" PRIu64 " to %" PRIu64 ", because %.*s",
+            record->from, record->to, ADMIN_TEXT(record->detail));
     else if (type == EVENTS_INSTANCE_SCALED)
         SAY("the instance's threshold changed from %" PRIu64 " to %" PRIu64 " TPS", record->from,
             record->to);

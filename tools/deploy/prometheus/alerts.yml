@@ -111,6 +111,13 @@ groups:
         annotations:
           summary: "At the current rate, sends will be refused for lack of space in {{ $value | humanizeDuration }}. Run `tidectl cluster health`."
           runbook: docs/operating/runbooks/storage.md#storage-will-be-full-soon
+      - alert: TideMQStorageDoesNotScale
+        expr: max by (cluster) (tidemq_meta_storage_limited + tidemq_meta_storage_late + tidemq_meta_storage_waiting) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster does not get the storage nodes that it needs. Run `tidectl cluster health`."
+          runbook: docs/operating/runbooks/storage.md#storage-does-not-scale
       - alert: TideMQDiskFillsUp
         expr: predict_linear(tidemq_storage_free_bytes[1h], 6 * 3600) < 0 unless tidemq_storage_bucket_droppable_bytes > 0
         for: 30m

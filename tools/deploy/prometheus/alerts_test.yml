@@ -263,6 +263,15 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQInstanceFull"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQInstanceFull",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: StorageDoesNotScale
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_storage_limited{cluster="c",instance="a"}', values: 0x30 1x30}
+      - {series: 'tidemq_meta_storage_late{cluster="c",instance="a"}', values: 0x61}
+      - {series: 'tidemq_meta_storage_waiting{cluster="c",instance="a"}', values: 0x61}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQStorageDoesNotScale"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQStorageDoesNotScale",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: ProvisionerFails
     interval: 1m
     input_series:

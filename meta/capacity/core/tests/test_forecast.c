@@ -25,6 +25,7 @@ static void begin(void)
 {
     mem_init(&model.mem, 0);
     model.forecast.mem = &model.mem;
+    model.forecast.interval_ms = 60000;
     model.segment_bytes = MIB(100);
     model.disk_bytes = MIB(1000000);
     model.padding = 100; /* the files, in percent of the blocks */

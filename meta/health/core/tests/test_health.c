@@ -25,6 +25,16 @@ static const struct health_mirror lacking = { .instance = &shop,
 static struct health_facts facts;
 static struct health_report report;
 
+static void stop_scaling(const char *gauge)
+{
+    uint8_t bytes[256];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    probe_gauge_encode(&out, "tidemq_meta_storage_max", NULL, 4);
+    probe_gauge_encode(&out, gauge, NULL, 1);
+    health_node_read(&(struct probe){ .gauges = writer_slice(&out) }, &nodes[M2]);
+}
+
 /* The alarm takes the way from the leader to the tool. */
 static void foresee(enum forecast_kind kind, uint64_t id)
 {
@@ -304,6 +314,12 @@ static struct health_loss loss;
         "$ tidectl instance list")                                                                 \
     X(disks_filling, foresee(FORECAST_DISKS, 0), "storage.filling",                                \
         "$ tidectl token create --role storage")                                                   \
+    X(storage_at_limit, stop_scaling("tidemq_meta_storage_limited"), "storage.at_limit",           \
+        "$ tidectl storage list")                                                                  \
+    X(storage_late, stop_scaling("tidemq_meta_storage_late"), "storage.not_started",               \
+        "$ tidectl token create --role storage")                                                   \
+    X(storage_waits, stop_scaling("tidemq_meta_storage_waiting"), "storage.scaling_waits",         \
+        "$ tidectl storage list")                                                                  \
     X(instance_filling, foresee(FORECAST_INSTANCE, 0), "instance.filling:shop",                    \
         "$ tidectl instance show shop")                                                            \
     X(shard_filling, foresee(FORECAST_SHARD, 1), "shard.filling:shop-s0",                          \
