@@ -468,6 +468,7 @@ static void node_on_disk_measured(struct env_req *req)
         .index_bytes_limit = node->config->index_bytes,
         .catalog_span = (uint32_t)node->config->catalog_volumes,
         .reserve_bytes = node->config->reserve_bytes,
+        .disk_bytes_limit = node->config->disk_bytes,
         .space_interval_ms = node->config->space_interval_ms,
         .volume_idle_ms = node->config->volume_idle_ms,
         .on_failed = node_on_disk_failed,

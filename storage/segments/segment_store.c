@@ -237,6 +237,17 @@ static uint64_t segment_store_reserve(const struct segment_store *store)
         u64_max(store->space.total_bytes / 20, kept_back_bytes), store->options.reserve_bytes);
 }
 
+static void segment_store_limit_space(struct segment_store *store)
+{
+    uint64_t limit_bytes = store->options.disk_bytes_limit;
+
+    if (limit_bytes == 0)
+        return;
+    store->space.total_bytes = u64_min(store->space.total_bytes, limit_bytes);
+    store->space.free_bytes = u64_min(
+        store->space.free_bytes, limit_bytes - u64_min(limit_bytes, store->volumes.set.bytes));
+}
+
 static void segment_store_on_space_timer(struct env_timer *timer);
 
 static void segment_store_on_space(struct env_req *req)
@@ -247,6 +258,7 @@ static void segment_store_on_space(struct env_req *req)
     if (store->state >= SEGMENT_STORE_CLOSING)
         return;
     if (req->status == STATUS_OK) {
+        segment_store_limit_space(store);
         uint64_t free_bytes = store->space.free_bytes;
         store->volumes.space_bytes = free_bytes - u64_min(free_bytes, segment_store_reserve(store));
         store->volumes.is_reserve_gone =

@@ -27,6 +27,7 @@ struct segment_store_options {
     uint32_t files_limit;             /* of open volumes; 0: VOLUME_FILES_MAX */
     uint32_t catalog_span;            /* see journal_catalog.h */
     uint64_t reserve_bytes;           /* of the file system, kept free */
+    uint64_t disk_bytes_limit;        /* the file system counts as no larger; 0: none */
     uint64_t space_interval_ms;       /* how often space is looked at; 0: never */
     uint64_t volume_idle_ms;          /* a free volume goes back after it; 0: never */
     void (*on_failed)(void *context); /* the disk */
