@@ -268,6 +268,8 @@ enum status dev_cluster_save(struct admin *admin, const struct dev_cluster *clus
     json_put_u64(object, "minCompute", cluster->elastic.min_compute);
     json_put_u64(object, "maxCompute", cluster->elastic.max_compute);
     json_put_u64(object, "nodeTps", cluster->elastic.node_tps);
+    if (cluster->elastic.max_storage != 0)
+        json_put_u64(object, "maxStorage", cluster->elastic.max_storage);
     return save(
         admin, cluster, "cluster.json", object, JSON_STYLE_LINE, 0644); /* for sed and grep */
 }
@@ -312,7 +314,8 @@ static MUST_USE enum status cluster_read(
     out->is_insecure = json_get_bool(object, "insecure", false);
     out->is_container = json_get_bool(object, "container", false);
     out->elastic = (struct dev_elastic){ json_get_u64(object, "minCompute", 0),
-        json_get_u64(object, "maxCompute", 0), json_get_u64(object, "nodeTps", 0) };
+        json_get_u64(object, "maxCompute", 0), json_get_u64(object, "nodeTps", 0),
+        json_get_u64(object, "maxStorage", 0) };
     out->is_single = json_get_bool(object, "single", dev_cluster_has_one_compute(out));
     (void)text_copy(out->advertise, sizeof(out->advertise),
         bytes_from_text(json_get_text(object, "advertise", "")));

@@ -34,6 +34,7 @@ struct dev_node {
 struct dev_elastic {
     uint64_t min_compute, max_compute; /* 0: the cluster is not elastic */
     uint64_t node_tps;                 /* 0: as the metadata nodes' settings say */
+    uint64_t max_storage;              /* 0: no storage node is added by itself */
 };
 
 struct dev_cluster {

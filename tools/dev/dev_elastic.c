@@ -8,6 +8,7 @@
 
 #include "base/env_uv/env_uv_host.h"
 #include "base/text.h"
+#include "net/proto/space.h"
 #include "tools/admin/admin_meta.h"
 #include "tools/dev/dev_certificate.h"
 #include "tools/dev/dev_count.h"
@@ -17,16 +18,34 @@
 #define ORDER_MS     5000u
 #define PAUSE_MS_MIN 250u /* between two attempts to bring a node that is named all the time */
 #define PAUSE_MS_MAX 30000u
+#define STORAGE_MS   1000u /* between two questions about storage nodes */
 #define CORES_A_NODE 2u /* the loop of a compute node, and its workers */
 
 /* ---- flags ----------------------------------------------------------------------------------- */
+
+/* A limit below the number of nodes is valid: it only stops further growth. */
+static int parse_max_storage(struct admin *admin, const struct admin_args *args,
+    uint64_t last_count, struct dev_cluster *cluster)
+{
+    uint64_t compute_count =
+        u64_max(cluster->elastic.min_compute, dev_role_count(cluster, META_ROLE_COMPUTE));
+    uint64_t most = DEV_NODES_MAX - dev_role_count(cluster, META_ROLE_META) - compute_count;
+
+    cluster->elastic.max_storage =
+        admin_args_number(args, "max-storage", u64_min(last_count, most));
+    if (cluster->elastic.max_storage > most)
+        return admin_fail(admin, ADMIN_USAGE, "--max-storage", NULL,
+            "the value must be from 0 to %" PRIu64 ": a dev cluster can have at most %u nodes",
+            most, DEV_NODES_MAX);
+    return ADMIN_DONE;
+}
 
 int dev_elastic_parse(
     struct admin *admin, const struct admin_args *args, struct dev_cluster *cluster)
 {
     const struct dev_elastic last = cluster->elastic;
     struct dev_elastic *out = &cluster->elastic;
-    static const char *const flags[] = { "node-tps", "max-compute" };
+    static const char *const flags[] = { "node-tps", "max-compute", "max-storage" };
     uint64_t most =
         DEV_NODES_MAX - (cluster->node_count - dev_role_count(cluster, META_ROLE_COMPUTE));
     struct dev_count count;
@@ -55,7 +74,7 @@ int dev_elastic_parse(
     if (admin_args_has(args, "node-tps") && (out->node_tps < 1 || out->node_tps > CAPACITY_TPS_MAX))
         return admin_fail(admin, ADMIN_USAGE, "--node-tps", NULL, "the value must be from 1 to %u",
             CAPACITY_TPS_MAX);
-    return ADMIN_DONE;
+    return parse_max_storage(admin, args, last.max_storage, cluster);
 }
 
 int dev_elastic_compare(
@@ -65,12 +84,12 @@ int dev_elastic_compare(
         const char *flag;
         uint64_t value;
     } numbers[] = { { "max-compute", running->max_compute }, { "node-tps", running->node_tps },
-        { "compute", running->min_compute } };
+        { "compute", running->min_compute }, { "max-storage", running->max_storage } };
     int code = ADMIN_DONE;
 
     if (running->max_compute == 0 &&
         (admin_args_has(args, "elastic") || admin_args_has(args, "max-compute") ||
-            admin_args_has(args, "node-tps")))
+            admin_args_has(args, "node-tps") || admin_args_has(args, "max-storage")))
         return admin_fail(admin, ADMIN_CONFLICT, "--elastic", DEV_HINT_DOWN,
             "the cluster is already running without this flag");
     for (size_t i = 0; i < ARRAY_COUNT(numbers) && admin_args_has(args, "elastic"); i++) {
@@ -106,6 +125,9 @@ struct provisioner {
     struct dev_cluster cluster;
     struct pool_names desired;
     struct attempt attempts[POOL_NODES_MAX + 1];
+    uint64_t storage_at_ms; /* The leader is not asked before this time. */
+    struct uuid removed[DEV_NODES_MAX]; /* storage nodes, which cluster.json keeps */
+    uint32_t removed_count;
     bool is_changed;
 };
 
@@ -135,8 +157,8 @@ static bool order(const struct provisioner *provisioner, const char *text)
     return is_done;
 }
 
-/* As `dev add compute`. Why not, or NULL. */
-static const char *add(struct provisioner *provisioner, const char *name)
+/* As `dev add`. Why not, or NULL. */
+static const char *add(struct provisioner *provisioner, enum meta_role role, const char *name)
 {
     struct dev_cluster cluster;
     char error[DEV_ERROR_BYTES], text[DEV_ORDER_BYTES];
@@ -146,7 +168,7 @@ static const char *add(struct provisioner *provisioner, const char *name)
         return "cluster.json cannot be read";
     if (cluster.node_count == DEV_NODES_MAX)
         return "the dev cluster has reached its maximum number of nodes";
-    struct dev_node *node = dev_node_add(provisioner->admin, &cluster, META_ROLE_COMPUTE);
+    struct dev_node *node = dev_node_add(provisioner->admin, &cluster, role);
     if (strcmp(node->name, name) != 0)
         return "a node with a lower number is missing";
     if (dev_certificate_join(provisioner->admin, &cluster, node, text) != ADMIN_DONE)
@@ -184,7 +206,7 @@ static void bring(struct provisioner *provisioner, const struct json_value *node
     if (is_held)
         why = "an operator killed or drained the node; it stays down until `tidectl dev start`";
     else if (!is_stopped)
-        why = add(provisioner, name);
+        why = add(provisioner, META_ROLE_COMPUTE, name);
     else if (!order(provisioner, start))
         why = "the supervisor did not start the node";
     text_time(env_wall_ms(provisioner->admin->env), at);
@@ -192,6 +214,50 @@ static void bring(struct provisioner *provisioner, const struct json_value *node
     if (why != NULL && attempt->pause_ms == PAUSE_MS_MIN)
         admin_note(provisioner->admin, "%s WARN node.not_provisioned node=%s reason=\"%s\"", at,
             name, why);
+}
+
+/* Counts the storage nodes that are members, or may still become members. */
+static uint32_t storage_count(
+    const struct provisioner *provisioner, const struct dev_cluster *cluster)
+{
+    uint32_t count = dev_role_count(cluster, META_ROLE_STORAGE);
+
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        for (uint32_t k = 0; k < provisioner->removed_count; k++)
+            count -= uuid_equal(cluster->nodes[i].uuid, provisioner->removed[k]);
+    }
+    return count;
+}
+
+/* Adds one node at most. The supervisor keeps it running from then on. */
+static void bring_storage(struct provisioner *provisioner)
+{
+    struct admin *admin = provisioner->admin;
+    char error[DEV_ERROR_BYTES], name[DEV_NAME_BYTES], at[TEXT_TIME_BYTES];
+    struct admin_answer answer;
+    struct dev_cluster cluster;
+
+    if (provisioner->cluster.elastic.max_storage == 0 ||
+        env_now_ms(admin->env) < provisioner->storage_at_ms)
+        return;
+    arena_reset(&provisioner->meta.arena);
+    admin_meta_call(&provisioner->meta, META_STORAGE_WISH, BYTES_NONE,
+        env_now_ns(admin->env) + LOOK_NS, &answer);
+    provisioner->storage_at_ms = env_now_ms(admin->env) + STORAGE_MS;
+    uint32_t wanted_count = answer.status == STATUS_OK ? space_wish_decode(answer.result) : 0;
+    if (wanted_count == 0 ||
+        dev_cluster_load(admin, provisioner->cluster.dir, &cluster, error) != STATUS_OK ||
+        storage_count(provisioner, &cluster) >= wanted_count)
+        return;
+    (void)text_format(
+        name, sizeof(name), "storage-%u", dev_role_count(&cluster, META_ROLE_STORAGE) + 1);
+    const char *why = add(provisioner, META_ROLE_STORAGE, name);
+    admin_warn(admin);
+    if (why == NULL)
+        return;
+    provisioner->storage_at_ms += PAUSE_MS_MAX;
+    text_time(env_wall_ms(admin->env), at);
+    admin_note(admin, "%s WARN node.not_provisioned node=%s reason=\"%s\"", at, name, why);
 }
 
 static void bring_all(struct provisioner *provisioner)
@@ -205,18 +271,33 @@ static void bring_all(struct provisioner *provisioner)
         else if (!json_get_bool(status, "goingDown", true))
             bring(provisioner, json_get(status, "nodes"), ordinal);
     }
+    if (!json_get_bool(status, "goingDown", true))
+        bring_storage(provisioner);
     json_release(status);
 }
 
 static void on_snapshot_begin(void *context)
 {
-    (void)context;
+    ((struct provisioner *)context)->removed_count = 0;
+}
+
+static void note_removed(struct provisioner *provisioner, struct uuid uuid)
+{
+    for (uint32_t i = 0; i < provisioner->removed_count; i++) {
+        if (uuid_equal(provisioner->removed[i], uuid))
+            return;
+    }
+    if (provisioner->removed_count < DEV_NODES_MAX)
+        provisioner->removed[provisioner->removed_count++] = uuid;
 }
 
 static void on_row(const struct meta_row *row, void *context)
 {
     struct provisioner *provisioner = (struct provisioner *)context;
 
+    if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE &&
+        row->node.state == META_NODE_REMOVED)
+        note_removed(provisioner, row->node.uuid);
     if (row->table != META_TABLE_CLUSTER)
         return;
     provisioner->desired = row->cluster.nodes_desired;
@@ -246,7 +327,8 @@ int dev_elastic_provision(struct admin *admin, UNUSED const struct admin_args *a
     ADMIN_TRY(admin_meta_open(admin, &provisioner->meta));
     meta_client_watch(provisioner->meta.client, &handlers, false);
     for (;;) {
-        (void)admin_wait(admin, env_now_ns(admin->env) + LOOK_NS);
+        if (!provisioner->is_changed) /* A row may have come during a call to the leader. */
+            (void)admin_wait(admin, env_now_ns(admin->env) + LOOK_NS);
         provisioner->is_changed = false;
         bring_all(provisioner);
     }

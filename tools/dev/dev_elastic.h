@@ -1,6 +1,7 @@
 /* `dev up --elastic`: its flags, and the provisioner `process`. That is a child of the supervisor
  * which follows the cluster's row and has every compute node started that it names. It stops none:
- * a surplus node ends by itself. One that was killed or drained by name stays down. */
+ * a surplus node ends by itself. One that was killed or drained by name stays down. With
+ * --max-storage it also adds the storage nodes that the leader requests. */
 #pragma once
 
 #include "tools/admin/admin_command.h"

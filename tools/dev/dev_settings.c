@@ -62,9 +62,9 @@ static const struct config_table *const tables[] = { [META_ROLE_META] = &dev_met
 static bool is_managed(const char *name)
 {
     static const char *const names[] = { "advertise", "allow-clear", "bootstrap", "cluster", "data",
-        "dev-container", "enrol-only", "http", "insecure", "join", "listen", "max-compute", "meta",
-        "min-compute", "name", "provisioner", "raft", "rpc", "rpc-advertise", "tls", "token",
-        "token-file", "voter", "voters" };
+        "dev-container", "enrol-only", "http", "insecure", "join", "listen", "max-compute",
+        "max-storage", "meta", "min-compute", "name", "provisioner", "raft", "rpc", "rpc-advertise",
+        "tls", "token", "token-file", "voter", "voters" };
 
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         if (strcmp(name, names[i]) == 0)

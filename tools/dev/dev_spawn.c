@@ -116,6 +116,7 @@ static void line_make(struct command_line *line, struct admin *admin, const char
         number(line, "--min-compute", cluster->elastic.min_compute);
         number(line, "--max-compute", cluster->elastic.max_compute);
         number(line, "--node-tps", cluster->elastic.node_tps);
+        number(line, "--max-storage", cluster->elastic.max_storage);
         if (!node->is_added) { /* it matters only until the directory is made */
             word(line, "--bootstrap");
             text_hex(cluster->uuid.bytes, sizeof(cluster->uuid.bytes), false, text);

@@ -191,6 +191,10 @@ static void say_open(struct admin *admin, const struct dev_cluster *cluster)
             "elastic                 %" PRIu64 " to %" PRIu64
             " compute nodes, depending on the traffic",
             cluster->elastic.min_compute, cluster->elastic.max_compute);
+    if (cluster->elastic.max_storage != 0)
+        admin_note(admin,
+            "elastic storage         up to %" PRIu64 " storage nodes, as the disks fill",
+            cluster->elastic.max_storage);
     if (cluster->elastic.max_compute > 1 && !dev_cluster_is_local(cluster))
         admin_note(admin,
             "further nodes           each adds 100 to the port; clients must be able to reach "
@@ -656,6 +660,8 @@ const struct admin_flag dev_up_flags[] = {
     ADMIN_FLAG(BOOL, "elastic", "", "start and stop compute nodes as the traffic changes"),
     ADMIN_FLAG(NUMBER, "max-compute", "N",
         "with --elastic: maximum number of compute nodes (default: number of cores)"),
+    ADMIN_FLAG(NUMBER, "max-storage", "N",
+        "with --elastic: add storage nodes up to this number when the disks fill"),
     ADMIN_FLAG(
         NUMBER, "node-tps", "N", "with --elastic: TPS for each compute node (default 25000)"),
     { 0 },
