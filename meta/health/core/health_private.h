@@ -26,6 +26,7 @@ void health_add(struct health_judge *judge, enum health_kind kind, struct bytes 
 #define COMMAND(judge, ...) SAY((judge)->finding->command, __VA_ARGS__)
 /* Commands. `verb`: "start" or "restart". */
 void health_say_start(struct health_judge *judge, const char *verb, const struct meta_node *node);
+void health_say_start_storage(struct health_judge *judge);
 void health_say_log(struct health_judge *judge, const struct meta_node *node);
 void health_say_add(struct health_judge *judge, uint8_t role);
 /* Names the node's host as the place to run the command. */

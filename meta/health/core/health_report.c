@@ -155,9 +155,56 @@ void health_say_host(struct health_judge *judge, const struct meta_node *node)
     SAY(judge->finding->host, "%.*s", TEXT(health_host(node->rpc)));
 }
 
+struct pod_address {
+    struct bytes name, space;
+};
+
+/* Kubernetes names the pod of a StatefulSet POD.SERVICE.NAMESPACE.svc.DOMAIN. */
+static bool is_pod(const struct meta_node *node, struct pod_address *out)
+{
+    struct bytes rest = health_host(node->rpc), labels[4];
+
+    for (size_t i = 0; i < ARRAY_COUNT(labels); i++) {
+        size_t size_bytes = 0;
+
+        while (size_bytes < rest.size_bytes && rest.base[size_bytes] != '.')
+            size_bytes++;
+        if (size_bytes == 0)
+            return false;
+        labels[i] = bytes_make(rest.base, size_bytes);
+        rest = bytes_after(rest, size_bytes + (size_bytes < rest.size_bytes));
+    }
+    *out = (struct pod_address){ .name = labels[0], .space = labels[2] };
+    return bytes_equal_text(labels[3], "svc");
+}
+
+/* Without a leader there may be no rows, but there are members. */
+static bool is_on_kubernetes(const struct health_facts *facts, struct pod_address *out)
+{
+    return facts->member_count > 0 &&
+           is_pod(&(struct meta_node){ .rpc = facts->members[0].rpc }, out);
+}
+
+void health_say_start_storage(struct health_judge *judge)
+{
+    struct pod_address pod;
+
+    if (is_on_kubernetes(judge->facts, &pod))
+        COMMAND(judge, "kubectl -n %.*s describe pods -l role=storage", TEXT(pod.space));
+    else
+        COMMAND(judge, "%s",
+            judge->facts->is_dev ? "tidectl dev status" : "systemctl start tidemq-storage");
+}
+
 void health_say_start(struct health_judge *judge, const char *verb, const struct meta_node *node)
 {
-    if (!judge->facts->is_dev) {
+    struct pod_address pod;
+
+    if (is_pod(node, &pod)) {
+        /* Kubernetes starts pods by itself, so what helps is the reason why it has not. */
+        COMMAND(judge, "kubectl -n %.*s %s pod %.*s", TEXT(pod.space),
+            strcmp(verb, "start") == 0 ? "describe" : "delete", TEXT(pod.name));
+    } else if (!judge->facts->is_dev) {
         COMMAND(judge, "systemctl %s tidemq-%s", verb, enrol_role_name(node->role));
         health_say_host(judge, node);
     } else if (bytes_equal(node->name, node->rpc)) { /* nobody could tell its name */
@@ -172,6 +219,12 @@ void health_say_start(struct health_judge *judge, const char *verb, const struct
 
 void health_say_log(struct health_judge *judge, const struct meta_node *node)
 {
+    struct pod_address pod;
+
+    if (is_pod(node, &pod)) {
+        COMMAND(judge, "kubectl -n %.*s logs %.*s --tail 100", TEXT(pod.space), TEXT(pod.name));
+        return;
+    }
     if (judge->facts->is_dev) {
         COMMAND(judge, "tidectl dev logs %.*s", TEXT(node->name));
         return;
@@ -182,6 +235,13 @@ void health_say_log(struct health_judge *judge, const struct meta_node *node)
 
 void health_say_add(struct health_judge *judge, uint8_t role)
 {
+    struct pod_address pod;
+
+    if (is_on_kubernetes(judge->facts, &pod)) {
+        COMMAND(judge, "helm -n %.*s upgrade RELEASE CHART --reuse-values --set %s.replicas=N",
+            TEXT(pod.space), enrol_role_name(role));
+        return;
+    }
     COMMAND(judge, "tidectl %s %s", judge->facts->is_dev ? "dev add" : "token create --role",
         enrol_role_name(role));
 }

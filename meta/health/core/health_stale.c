@@ -80,8 +80,7 @@ static void say_waiting(struct health_judge *judge, const struct census *census)
         "Start the storage nodes%s%s. If they are all permanently lost, run `tidectl meta recover "
         "--force --dry-run`.",
         census->absent[0] != 0 ? ", or " : "", census->absent);
-    COMMAND(judge, "%s",
-        judge->facts->is_dev ? "tidectl dev status" : "systemctl start tidemq-storage");
+    health_say_start_storage(judge);
 }
 
 bool health_judge_stale(struct health_judge *judge)
