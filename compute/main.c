@@ -93,9 +93,10 @@ int main(int argc, char **argv)
     program_open(
         program, program_log_level(program, config->log_level), config->tls, config->core_dumps);
     program_identify(program, "compute");
+    program->public_directory = config->public_tls;
     struct tls_context *tls_public = program_context(program, of_port, "public.pem", "public.key");
     program_watch_files(program);
-    tls_files_add(program->files, "public", tls_public, false);
+    program_watch_public(program, tls_public);
 
     connection_limit_fit(program->env, &self.config);
     const struct compute_node_options options = { .env = program->env,

@@ -16,6 +16,7 @@
 #include "net/tls_certificate.h"
 
 #define PASSWORD_FILE_BYTES_MAX 4096
+#define PASSWORD_LOOK_MS        2000
 
 struct meta_main {
     struct program program;
@@ -27,6 +28,8 @@ struct meta_main {
     struct tls_context *public_tls; /* it proves a pair before that port gets it; NULL: no port */
     char *public_pem, *public_key;
     char *ca_pem, *ca_key; /* of a new cluster, until its state has them */
+    struct env_timer password_timer;
+    bool is_password_refused; /* and that was logged */
     bool is_closing;
 };
 
@@ -48,35 +51,59 @@ static void public_load(struct meta_main *self)
 {
     struct tls_context_options options = { .is_public_port = true };
 
+    self->program.public_directory = self->config.public_tls;
     self->public_tls = program_context(&self->program, options, "public.pem", "public.key");
     self->public_pem = program_load(&self->program, "public.pem", &options.certificate_pem);
     self->public_key = program_load(&self->program, "public.key", &options.key_pem);
 }
 
-/* At the start and at each SIGHUP. The console's key is a secret also while no port uses it.
- * Without a usable password no operator logs in. */
+/* Without a usable password no operator logs in. */
+static void password_load(struct meta_main *self, const char *path)
+{
+    struct env *env = self->program.env;
+    char *text = NULL;
+    size_t text_bytes = 0;
+    enum status status = env_uv_load_file(env, path, PASSWORD_FILE_BYTES_MAX, &text, &text_bytes);
+    bool is_usable = console_set_password(self->console, bytes_make(text, text_bytes));
+    bool is_refused = !is_usable && status != STATUS_NOT_FOUND;
+
+    if (is_refused && !self->is_password_refused)
+        LOG_EVENT(env, LOG_WARN, "console.password_refused", "file=%s reason=\"%s\"", path,
+            status != STATUS_OK ? status_text(status) : "it is not one line of 16 to 255 bytes");
+    self->is_password_refused = is_refused;
+    if (text != NULL)
+        explicit_bzero(text, text_bytes);
+    mem_free(env->mem, text);
+}
+
+/* Nobody sends a signal when a mounted Secret changes. */
+static void on_password_timer(struct env_timer *timer)
+{
+    struct meta_main *self = CONTAINER_OF(timer, struct meta_main, password_timer);
+
+    password_load(self, self->config.console_password_file);
+    env_timer_after_ms(self->program.env, timer, PASSWORD_LOOK_MS, on_password_timer);
+}
+
+/* At the start and at each SIGHUP. The console's key is a secret also while no port uses it. */
 static void secrets_load(struct program *program)
 {
     struct meta_main *self = CONTAINER_OF(program, struct meta_main, program);
     char path[PROGRAM_PATH_BYTES];
-    char *text = NULL;
-    size_t text_bytes = 0;
 
     (void)text_format(path, sizeof(path), "%s/public.key", self->config.tls);
     env_uv_process_own(program->env, path);
-    if (self->public_tls == NULL || self->console == NULL)
+    if (self->public_tls == NULL || self->is_closing)
         return;
+    self->is_password_refused = false;
+    if (self->config.console_password_file[0] != 0) {
+        env_timer_stop(program->env, &self->password_timer);
+        on_password_timer(&self->password_timer);
+        return;
+    }
     (void)text_format(path, sizeof(path), "%s/console.password", self->config.tls);
     env_uv_process_own(program->env, path);
-    enum status status =
-        env_uv_load_file(program->env, path, PASSWORD_FILE_BYTES_MAX, &text, &text_bytes);
-    bool is_usable = console_set_password(self->console, bytes_make(text, text_bytes));
-    if (!is_usable && status != STATUS_NOT_FOUND)
-        LOG_EVENT(program->env, LOG_WARN, "console.password_refused", "file=%s reason=\"%s\"", path,
-            status != STATUS_OK ? status_text(status) : "it is not one line of 16 to 255 bytes");
-    if (text != NULL)
-        explicit_bzero(text, text_bytes);
-    mem_free(program->env->mem, text);
+    password_load(self, path);
 }
 
 /* ---- the cluster's CA ------------------------------------------------------------------------ */
@@ -209,6 +236,7 @@ static void stop(struct program *program)
     if (self->is_closing)
         return;
     self->is_closing = true;
+    env_timer_stop(program->env, &self->password_timer);
     http_admin_close(self->admin);
     http_admin_close(self->secure);
     self->admin = self->secure = NULL;
@@ -361,7 +389,7 @@ int main(int argc, char **argv)
     program_watch_files(program);
     if (config->https[0] != 0) {
         public_load(&self);
-        tls_files_add(program->files, "public", self.public_tls, false);
+        program_watch_public(program, self.public_tls);
         tls_files_observe(program->files, on_pair, &self);
     }
 

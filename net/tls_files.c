@@ -24,6 +24,7 @@ enum { CERTIFICATE, KEY, CA };
 /* One end date that people hear of. */
 struct expiry {
     const char *name; /* NULL: not watched */
+    const char *directory;
     char label[64];
     uint64_t left_seconds; /* the metric */
     int64_t said_day;
@@ -31,6 +32,7 @@ struct expiry {
 
 struct file_set {
     const char *name;
+    const char *directory;       /* borrowed */
     struct tls_context *context; /* borrowed */
     bool has_ca;
     uint64_t taken_hash;   /* of the bytes in use; 0: not known yet */
@@ -91,7 +93,7 @@ static void expiry_look(struct tls_files *files, struct expiry *expiry, uint64_t
     text_time(ends_ms, date);
     LOG_EVENT(files->env, day < 0 ? LOG_ERROR : LOG_WARN,
         day < 0 ? "certificate.expired" : "certificate.expires",
-        "certificate=%s directory=%s ends=%s left_seconds=%llu", expiry->name, files->directory,
+        "certificate=%s directory=%s ends=%s left_seconds=%llu", expiry->name, expiry->directory,
         date, (unsigned long long)expiry->left_seconds);
 }
 
@@ -107,9 +109,11 @@ static void expiries_look(struct tls_files *files)
     }
 }
 
-static void expiry_watch(struct tls_files *files, struct expiry *expiry, const char *name)
+static void expiry_watch(
+    struct tls_files *files, struct expiry *expiry, const char *name, const char *directory)
 {
     expiry->name = name;
+    expiry->directory = directory;
     expiry->said_day = INT64_MAX;
     (void)text_format(expiry->label, sizeof(expiry->label), "certificate=\"%s\"", name);
     metrics_register(
@@ -154,16 +158,15 @@ static void set_refuse(
     set->is_said = true;
     LOG_EVENT(files->env, LOG_WARN, "certificate.refused",
         "certificate=%s directory=%s reason=\"%s The one in use stays.\"", set->name,
-        files->directory, reason);
+        set->directory, reason);
 }
 
-static void set_path(const struct tls_files *files, const struct file_set *set, unsigned file_index,
-    char *out, size_t out_bytes)
+static void set_path(const struct file_set *set, unsigned file_index, char *out, size_t out_bytes)
 {
     static const char *const ends[] = { ".pem", ".key" };
     bool is_ca = file_index == CA;
 
-    (void)text_format(out, out_bytes, "%s/%s%s", files->directory, is_ca ? "ca" : set->name,
+    (void)text_format(out, out_bytes, "%s/%s%s", set->directory, is_ca ? "ca" : set->name,
         is_ca ? ".pem" : ends[file_index]);
 }
 
@@ -188,8 +191,8 @@ static void set_take(struct tls_files *files, struct file_set *set)
         set->refused_hash = 0;
         return;
     }
-    if (hash != set->refused_hash || files->is_asked) {
-        set_path(files, set, KEY, files->path, sizeof(files->path));
+    if (set->directory == files->directory && (hash != set->refused_hash || files->is_asked)) {
+        set_path(set, KEY, files->path, sizeof(files->path));
         files->own(files->env, files->path);
     }
     if (tls_context_reload(set->context, &options, error) != STATUS_OK) {
@@ -201,7 +204,7 @@ static void set_take(struct tls_files *files, struct file_set *set)
     set->refused_hash = 0;
     text_time(tls_context_ends_ms(set->context), date);
     LOG_EVENT(files->env, is_first ? LOG_DEBUG : LOG_INFO, "certificate.loaded",
-        "certificate=%s directory=%s ends=%s", set->name, files->directory, date);
+        "certificate=%s directory=%s ends=%s", set->name, set->directory, date);
     if (files->on_taken != NULL)
         files->on_taken(files->taken_context, set->name, options.certificate_pem, options.key_pem);
 }
@@ -304,8 +307,7 @@ static void look_on_open(struct env_req *req)
 
 static void look_file(struct tls_files *files)
 {
-    set_path(
-        files, &files->sets[files->set_index], files->file_index, files->path, sizeof(files->path));
+    set_path(&files->sets[files->set_index], files->file_index, files->path, sizeof(files->path));
     env_file_open(files->env, &files->req, files->path, ENV_FILE_READ, &files->file, look_on_open);
 }
 
@@ -342,17 +344,31 @@ struct tls_files *tls_files_create(
     return files;
 }
 
-void tls_files_add(
-    struct tls_files *files, const char *name, struct tls_context *context, bool has_ca)
+static void set_add(struct tls_files *files, struct file_set set)
 {
     ASSERT(files->set_count < TLS_FILES_SETS_MAX);
     ASSERT(!files->is_looking);
-    expiry_watch(files, &files->expiries[files->set_count], name);
-    if (has_ca)
-        expiry_watch(files, &files->expiries[TLS_FILES_SETS_MAX], "ca");
-    files->sets[files->set_count++] =
-        (struct file_set){ .name = name, .context = context, .has_ca = has_ca };
+    expiry_watch(files, &files->expiries[files->set_count], set.name, set.directory);
+    if (set.has_ca)
+        expiry_watch(files, &files->expiries[TLS_FILES_SETS_MAX], "ca", set.directory);
+    files->sets[files->set_count++] = set;
     expiries_look(files);
+}
+
+void tls_files_add(
+    struct tls_files *files, const char *name, struct tls_context *context, bool has_ca)
+{
+    const struct file_set set = {
+        .name = name, .directory = files->directory, .context = context, .has_ca = has_ca
+    };
+
+    set_add(files, set);
+}
+
+void tls_files_add_from(
+    struct tls_files *files, const char *directory, const char *name, struct tls_context *context)
+{
+    set_add(files, (struct file_set){ .name = name, .directory = directory, .context = context });
 }
 
 void tls_files_look(struct tls_files *files)

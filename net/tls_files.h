@@ -21,6 +21,10 @@ struct tls_files *tls_files_create(
  * name is static. */
 void tls_files_add(
     struct tls_files *files, const char *name, struct tls_context *context, bool has_ca);
+/* The same for a pair in another `directory` (borrowed). Somebody else manages that one, as the
+ * kubelet does a mounted Secret, so the key's permissions stay as they are. */
+void tls_files_add_from(
+    struct tls_files *files, const char *directory, const char *name, struct tls_context *context);
 /* Tells of each pair that was taken up, for a user with a TLS library of its own. The first look
  * tells of those that the node started with. */
 typedef void (*tls_files_cb)(

@@ -243,17 +243,27 @@ void program_open(
         program, (struct tls_context_options){ .verify_internal = true }, "node.pem", "node.key");
 }
 
+static bool is_in_public_directory(const struct program *program, const char *name)
+{
+    return program->public_directory != NULL && program->public_directory[0] != 0 &&
+           strncmp(name, "public.", strlen("public.")) == 0;
+}
+
 char *program_load(const struct program *program, const char *name, struct bytes *out)
 {
+    const bool is_apart = is_in_public_directory(program, name);
     char path[PROGRAM_PATH_BYTES];
     char *text = NULL;
     size_t text_bytes = 0;
 
-    (void)text_format(path, sizeof(path), "%s/%s", program->tls_directory, name);
-    if (strstr(name, ".key") != NULL)
+    (void)text_format(path, sizeof(path), "%s/%s",
+        is_apart ? program->public_directory : program->tls_directory, name);
+    if (!is_apart && strstr(name, ".key") != NULL)
         env_uv_process_own(program->env, path);
     enum status status = env_uv_load_file(
         program->env, path, is_compute(program) ? KIB(64) : KIB(256), &text, &text_bytes);
+    if (status == STATUS_NOT_FOUND && is_apart)
+        program_die(program, "%s is missing: check --public-tls", path);
     if (status == STATUS_NOT_FOUND)
         program_die(program, "%s is missing: check --tls. " TLS_REMEDY, path);
     if (status != STATUS_OK)
@@ -275,13 +285,16 @@ struct tls_context *program_context(const struct program *program,
         options.verify_internal
             ? tls_certificate_flaw(options.certificate_pem, options.key_pem, options.ca_pem)
             : tls_certificate_pair_flaw(options.certificate_pem, options.key_pem);
+    const bool is_apart = is_in_public_directory(program, certificate);
+    const char *directory = is_apart ? program->public_directory : program->tls_directory;
+    const char *remedy = is_apart ? "Put a good pair into --public-tls" : TLS_REMEDY;
 
     if (flaw != TLS_FLAW_NONE) {
-        program_check_describe(flaw, program->tls_directory, certificate, key, damage);
-        program_die(program, "%s. " TLS_REMEDY, damage);
+        program_check_describe(flaw, directory, certificate, key, damage);
+        program_die(program, "%s. %s", damage, remedy);
     }
     if (tls_context_create(program->env, &options, &context, error) != STATUS_OK)
-        program_die(program, "%s/%s: %s " TLS_REMEDY, program->tls_directory, certificate, error);
+        program_die(program, "%s/%s: %s %s", directory, certificate, error, remedy);
     mem_free(program->env->mem, certificate_pem);
     mem_free(program->env->mem, key_pem);
     mem_free(program->env->mem, ca_pem);
@@ -304,6 +317,14 @@ void program_watch_files(struct program *program)
 {
     program->files = tls_files_create(program->env, program->tls_directory, env_uv_process_own);
     tls_files_add(program->files, "node", program->tls, true);
+}
+
+void program_watch_public(struct program *program, struct tls_context *context)
+{
+    if (is_in_public_directory(program, "public.pem"))
+        tls_files_add_from(program->files, program->public_directory, "public", context);
+    else
+        tls_files_add(program->files, "public", context, false);
 }
 
 bool program_open_admin(const struct program *program, struct http_admin_options options,

@@ -18,6 +18,7 @@ struct program {
     enum tls_role role;                         /* in: that node.pem has to name */
     void (*stop)(struct program *program);      /* in: SIGTERM, SIGINT; ends in program_stopped() */
     void (*on_hangup)(struct program *program); /* in: SIGHUP, for the role's files; may be NULL */
+    const char *public_directory;               /* in: --public-tls; NULL or empty: none */
     struct env *env;                            /* out */
     struct tls_context *tls;   /* out: of internal connections; the role destroys it */
     struct uuid cluster, node; /* out: as node.pem says */
@@ -60,7 +61,8 @@ enum log_level program_log_level(const struct program *program, const char *text
 /* Makes the env and the context of node.pem, node.key and ca.pem. */
 void program_open(
     struct program *program, enum log_level level, const char *tls_directory, bool may_dump_core);
-/* A file of the --tls directory, NUL-terminated; the caller frees it. */
+/* A file of the --tls directory, NUL-terminated; the caller frees it. With a `public_directory`,
+ * public.pem and public.key come from there. */
 char *program_load(const struct program *program, const char *name, struct bytes *out);
 /* The context of the options, with the pair `certificate` and `key` of the --tls directory. */
 struct tls_context *program_context(const struct program *program,
@@ -69,6 +71,8 @@ struct tls_context *program_context(const struct program *program,
 void program_identify(struct program *program, const char *noun);
 /* From now on a renewed node.pem is taken up; the role may add a pair to `files`. */
 void program_watch_files(struct program *program);
+/* The same for public.pem. `context` is borrowed. */
+void program_watch_public(struct program *program, struct tls_context *context);
 /* The port at `address`, which `flag` gave. False: `reason` says why not. */
 MUST_USE bool program_open_admin(const struct program *program, struct http_admin_options options,
     const char *flag, const char *address, struct http_admin **out,
