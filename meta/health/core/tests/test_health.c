@@ -710,6 +710,28 @@ Test(health, a_shard_that_is_closed_after_no_compute_node_served_counts)
     cr_assert_eq(report.findings[0].kind, HEALTH_SHARD_CLOSED);
 }
 
+Test(health, a_pod_gets_the_commands_of_kubernetes)
+{
+    const struct bytes pod = BYTES_LITERAL("mq-storage-1.mq-storage.shop.svc.cluster.local:9711");
+
+    make_well();
+    nodes[S2].row.rpc = pod;
+    nodes[S2].limbo_segments = 1;
+    expect("log", "storage.stale_copy:s2", "$ kubectl -n shop logs mq-storage-1 --tail 100");
+    make_well();
+    nodes[S2].row.rpc = pod;
+    LOSE(S2);
+    expect("lost", "storage.lost:s2 segments.short", "$ kubectl -n shop describe pod mq-storage-1");
+    nodes[S2].row.rpc = BYTES_LITERAL("b.dc.example.com:1");
+    expect("host", "storage.lost:s2 segments.short",
+        "b.dc.example.com$ systemctl start tidemq-storage");
+    make_well();
+    members[0].rpc = BYTES_LITERAL("mq-meta-0.mq-meta.shop.svc:9701");
+    nodes[S1].is_full = true;
+    expect("full", "storage.full:s1",
+        "$ helm -n shop upgrade RELEASE CHART --reuse-values --set storage.replicas=N");
+}
+
 Test(health, at_the_limit_the_least_severe_are_left_out)
 {
     make_well();
