@@ -400,8 +400,10 @@ void metadata_node_assemble(struct metadata_node *node)
         .propose = &node->propose,
         .reconcile = &node->reconcile,
         .name = config->name };
-    node->storage_scaler =
-        (struct storage_scaler){ config, &node->reconcile, node->space, &node->events };
+    node->storage_scaler = (struct storage_scaler){ .config = config,
+        .reconcile = &node->reconcile,
+        .space = node->space,
+        .events = &node->events };
     assemble_security(node);
     assemble_recovery(node);
     assemble_voters(node);

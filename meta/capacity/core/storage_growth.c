@@ -2,6 +2,7 @@
 #include "meta/capacity/core/storage_growth.h"
 
 #include "base/assert.h"
+#include "net/proto/limits.h"
 
 #define NODE_BYTES_MAX (UINT64_C(1) << 52) /* Sizes come from peers, and sums must not overflow. */
 
