@@ -113,7 +113,7 @@ static MUST_USE enum status judge(struct successors *successors, struct store *s
         return STATUS_OK;
     struct states states = { .count = 0 };
     struct replacement_rule rule = {
-        .state_of = state_of, .context = &states, .count = successors->count
+        .state_of = state_of, .context = &states, .bug = successors->bug, .count = successors->count
     };
 
     for (uint32_t i = 0; i < rule.count; i++)

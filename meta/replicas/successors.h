@@ -6,14 +6,17 @@
 #include "meta/state/store/store.h"
 #include "net/proto/enrol.h"
 
+struct successor {
+    struct uuid node; /* the old one */
+    uint8_t role;
+    uint64_t asked_ms;
+};
+
 /* All zero at first. */
 struct successors {
-    struct successor {
-        struct uuid node; /* the old one */
-        uint8_t role;
-        uint64_t asked_ms;
-    } all[REPLACEMENT_RULE_MAX]; /* in the order of their first requests */
+    struct successor all[REPLACEMENT_RULE_MAX]; /* in the order of their first requests */
     uint32_t count;
+    const char *bug; /* in: see base/bug.h */
 };
 
 /* A newcomer with a valid token asks to join. AGAIN: a silent node of its role has its name. */

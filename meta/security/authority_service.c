@@ -358,6 +358,7 @@ static void on_adopt(struct rpc_request *rpc, void *context)
 
 void authority_register(struct authority *authority, struct rpc_server *server)
 {
+    authority->successors.bug = authority->env->bug;
     rpc_server_handle(
         server, META_GREET, ROLE(NEWCOMER) | ROLE(OPERATOR) | ROLE(META), on_greet, authority);
     rpc_server_handle(server, META_ENROL, ROLE(NEWCOMER), on_enrol, authority);

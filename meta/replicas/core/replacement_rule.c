@@ -2,6 +2,7 @@
 #include "meta/replicas/core/replacement_rule.h"
 
 #include "base/assert.h"
+#include "base/bug.h"
 
 void replacement_rule_add(struct replacement_rule *rule, const struct meta_segment *segment)
 {
@@ -20,7 +21,8 @@ void replacement_rule_add(struct replacement_rule *rule, const struct meta_segme
     /* A segment without any replica is never repaired, so nothing waits for it. */
     rule->is_repairing |= names_removed && there_count > 0;
     /* One of three replicas may lack confirmed blocks. Half of them meet every majority. */
-    if (2 * there_count >= segment->replica_count)
+    if (2 * there_count >= segment->replica_count ||
+        (there_count > 0 && BUG(rule, replaced_without_quorum)))
         return;
     for (uint32_t i = 0; i < rule->count; i++) {
         if (meta_segment_place(segment, rule->nodes[i].node) >= 0)

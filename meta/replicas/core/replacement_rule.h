@@ -11,6 +11,7 @@ struct replacement_rule {
     /* in: Returns the enum meta_node_state of a node, and REMOVED for an unknown one. */
     uint8_t (*state_of)(void *context, struct uuid node);
     void *context;
+    const char *bug;                                       /* in: see base/bug.h */
     struct replacement_answer nodes[REPLACEMENT_RULE_MAX]; /* in; their `state` is out */
     uint32_t count;
 
