@@ -10,12 +10,20 @@
 const char *kubernetes_open(struct provisioner *self)
 {
     const char *host = getenv("KUBERNETES_SERVICE_HOST"), *port = getenv("KUBERNETES_SERVICE_PORT");
-    const char *set = self->config.statefulset, *slash = set + strspn(set, NAME_BYTES);
+    const struct provisioner_config *config = &self->config;
+    const char *set = config->statefulset, *slash = set + strspn(set, NAME_BYTES);
     struct api *api = &self->api;
 
-    if (slash == set || *slash != '/' || slash[1] == 0 ||
-        slash[1 + strspn(slash + 1, NAME_BYTES)] != 0)
+    if ((set[0] != 0 || config->release[0] == 0) &&
+        (slash == set || *slash != '/' || slash[1] == 0 ||
+            slash[1 + strspn(slash + 1, NAME_BYTES)] != 0))
         return "--statefulset: the value must have the form NAMESPACE/NAME";
+    if (config->release[0] != 0) {
+        const char *why = release_open(
+            &self->release, api, config->release, config->storage_sets, config->meta_sets);
+        if (why != NULL)
+            return why;
+    }
     if (api->url[0] != 0)
         return NULL;
     if (host == NULL || port == NULL)

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "net/program/program.h"
+#include "tools/provisioner/lost_claims.h"
 #include "tools/provisioner/provisioner.h"
 
 #define CONFIG_NAME provisioner_config
@@ -18,9 +19,14 @@
 #define WATCH_PAUSE_MS  5u
 #define REPEAT_MS       60000u /* of a line about something that stays wrong */
 
+enum task { TASK_COMPUTE, TASK_STORAGE, TASK_LOST_CLAIMS, TASK_COUNT };
+
 static void on_snapshot_begin(void *context)
 {
-    memset(&((struct provisioner *)context)->wish, 0, sizeof(struct wish));
+    struct provisioner *self = (struct provisioner *)context;
+
+    memset(&self->wish, 0, sizeof(self->wish));
+    members_clear(&self->members);
 }
 
 static void on_row(const struct meta_row *row, void *context)
@@ -28,6 +34,8 @@ static void on_row(const struct meta_row *row, void *context)
     struct provisioner *self = (struct provisioner *)context;
 
     self->is_changed |= wish_take(&self->wish, row);
+    if (self->config.release[0] != 0)
+        self->is_changed |= members_take(&self->members, row);
 }
 
 static void on_index(
@@ -81,14 +89,51 @@ static void on_warning(const struct admin_error *error)
     on_note(line);
 }
 
-static const char *look(struct provisioner *self, enum pool_provisioner kind)
+static void report(struct provisioner *self, enum task task, const char *why)
 {
-    admin_meta_refresh(&self->meta);
-    if (!is_current(self))
-        return "the metadata service does not respond";
+    static uint64_t quiet_until_ms[TASK_COUNT];
+    struct env *env = self->admin.env;
+
+    if (why == NULL || env_now_ms(env) < quiet_until_ms[task])
+        return;
+    LOG_EVENT(env, LOG_WARN, "provisioner.failed", "reason=\"%s\"", why);
+    quiet_until_ms[task] = env_now_ms(env) + REPEAT_MS;
+}
+
+static const char *compute_look(struct provisioner *self, enum pool_provisioner kind)
+{
+    if (kind == POOL_KUBERNETES && self->config.statefulset[0] == 0)
+        return NULL;
     if (self->wish.provisioner == POOL_NONE)
         return "the cluster requests no nodes: set `provisioner` on its metadata nodes";
     return kind == POOL_CONTAINER ? container_look(self) : kubernetes_look(self);
+}
+
+/* One task's failure stops no other. Claims are expanded even while the cluster is down, because
+ * full volumes may be the cause. */
+static void look(struct provisioner *self, enum pool_provisioner kind)
+{
+    struct release *release = &self->release;
+    const bool has_release = self->config.release[0] != 0;
+    const bool is_read = has_release && release_read(release);
+
+    if (is_read) {
+        volumes_look(self);
+        storage_pods_read(self);
+    } else if (has_release) {
+        report(self, TASK_STORAGE, self->api.why);
+    }
+    admin_meta_refresh(&self->meta);
+    if (!is_current(self)) {
+        report(self, TASK_COMPUTE, "the metadata service does not respond");
+        return;
+    }
+    report(self, TASK_COMPUTE, compute_look(self, kind));
+    if (is_read)
+        report(self, TASK_STORAGE, storage_pods_look(self));
+    if (has_release)
+        report(self, TASK_LOST_CLAIMS,
+            lost_claims_look(&self->meta, &self->api, release->namespace_name, release->name));
 }
 
 static NO_RETURN void run(struct provisioner *self, enum pool_provisioner kind)
@@ -96,16 +141,11 @@ static NO_RETURN void run(struct provisioner *self, enum pool_provisioner kind)
     const struct meta_client_watch_handlers handlers = { on_snapshot_begin, on_row, on_index,
         self };
     struct env *env = self->admin.env;
-    uint64_t quiet_until_ms = 0;
 
     meta_client_watch(self->meta.client, &handlers, false);
     for (;;) {
-        const char *why = look(self, kind);
+        look(self, kind);
         admin_warn(&self->admin);
-        if (why != NULL && env_now_ms(env) >= quiet_until_ms) {
-            LOG_EVENT(env, LOG_WARN, "provisioner.failed", "reason=\"%s\"", why);
-            quiet_until_ms = env_now_ms(env) + REPEAT_MS;
-        }
         self->is_waiting = true;
         if (!self->is_changed)
             (void)admin_wait(&self->admin, env_now_ns(env) + self->config.look_ms * 1000000u);
@@ -129,6 +169,10 @@ int main(int argc, char **argv)
         program_die(&program, "--with: the value must be container or kubernetes; see --help");
     if (kind == POOL_CONTAINER && config->statefulset[0] != 0)
         program_die(&program, "--statefulset: this flag requires --with kubernetes");
+    if (kind == POOL_CONTAINER && config->release[0] != 0)
+        program_die(&program, "--release: this flag requires --with kubernetes");
+    if (config->release[0] == 0 && (config->storage_sets[0] != 0 || config->meta_sets[0] != 0))
+        program_die(&program, "--storage-sets and --meta-sets require --release");
     if (kind == POOL_KUBERNETES && config->template_file[0] != 0)
         program_die(&program, "--template: this flag requires --with container");
     if (config->api[0] != 0 && api_check(config->api) != NULL)
@@ -140,7 +184,7 @@ int main(int argc, char **argv)
     env_uv_process_seal();
     (void)signal(SIGTERM, on_signal);
     (void)signal(SIGINT, on_signal);
-    self.admin.mem = self.admin.env->mem;
+    self.admin.mem = self.members.mem = self.admin.env->mem;
     self.admin.host = (struct admin_host){
         .run = env_uv_run, .stop = env_uv_stop, .on_note = on_note, .on_warning = on_warning
     };
