@@ -26,12 +26,20 @@ static bool is_loopback(const char *address)
            (strncmp(address, "::ffff:", 7) == 0 && is_loopback_v4(address + 7));
 }
 
+/* A local program gets one of these as its source, whichever loopback address it connects to. A
+ * proxy that hands on other machines' connections binds another one, as Istio does 127.0.0.6. */
+static bool is_default_source(const char *peer)
+{
+    return strcmp(peer, "127.0.0.1") == 0 || strcmp(peer, "::1") == 0 ||
+           strcmp(peer, "::ffff:127.0.0.1") == 0;
+}
+
 bool console_access_is_local(const char *peer, const char *host)
 {
     char name[HOST_BYTES_MAX];
     uint16_t port;
 
-    if (host == NULL || !is_loopback(peer))
+    if (host == NULL || !is_default_source(peer))
         return false;
     if (text_parse_address(bytes_from_text(host), name, sizeof(name), &port) != STATUS_OK &&
         !text_copy(name, sizeof(name), bytes_from_text(host)))

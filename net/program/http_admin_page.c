@@ -196,7 +196,9 @@ static const char *page_bearer(struct admin_page *page)
 
 static void page_ask(struct admin_page *page, const char *method, const char *path)
 {
-    static const char *const of_proxies[] = { "Forwarded", "Via", "X-Forwarded-For", "X-Real-IP" };
+    /* The sidecars of service meshes add only the last four. */
+    static const char *const of_proxies[] = { "Forwarded", "Via", "X-Forwarded-For", "X-Real-IP",
+        "X-Forwarded-Proto", "X-Forwarded-Client-Cert", "l5d-client-id", "l5d-dst-canonical" };
     struct http_admin_request *request = &page->request;
     struct http_admin *admin = page->admin;
     char *user = NULL, *password = NULL;

@@ -10,7 +10,7 @@ Test(console_access, loopback_under_its_own_name_is_local)
     const char *const hosts[] = { "localhost", "LocalHost:9702", "127.0.0.1", "127.0.0.1:9702",
         "127.8.9.10:1", "[::1]", "[::1]:9702" };
     const char *const strangers[] = { "", "10.0.0.7", "128.0.0.1", "::", "::11", "fe80::1",
-        "::ffff:10.0.0.7", "1127.0.0.1" };
+        "::ffff:10.0.0.7", "1127.0.0.1", "127.0.0.6", "::ffff:127.0.0.6", "::6", "127.0.0.10" };
 
     for (size_t i = 0; i < ARRAY_COUNT(hosts); i++) {
         cr_assert(console_access_is_local("127.0.0.1", hosts[i]), "%s", hosts[i]);
