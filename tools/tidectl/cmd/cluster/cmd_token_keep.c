@@ -11,6 +11,7 @@
 #include "tools/admin/admin_token.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/kubernetes.h"
+#include "tools/tidectl/cmd/cluster/kubernetes_secrets.h"
 
 #define TTL_MS_DEFAULT   (6 * 3600000u)
 #define TTL_MS_MIN       60000u
@@ -18,6 +19,7 @@
 #define LOOK_MS          10000u
 #define AGAIN_MS         1000u   /* after a failure; it doubles up to LOOK_MS */
 #define MOUNT_MS         120000u /* until a changed Secret shows in its mounts */
+#define SHARE_MS         600000u /* until a lost voter's certificate is replaced by another's */
 #define TOKEN_FILE_BYTES 1024
 
 /* That of metadata nodes comes last: `cluster prepare` takes it for a sign that all are there. */
@@ -27,6 +29,8 @@ struct keeper {
     struct admin *admin;
     struct admin_meta meta;
     const char *directory, *secret;
+    const char *console_secret, *operator_secret; /* NULL: there is none to keep */
+    uint64_t share_ns;                            /* when operator_secret is written next */
     struct kubernetes_server server;
     uint64_t ttl_ms;
     char certificate[ENROL_PEM_BYTES_MAX]; /* the operator's that is in use */
@@ -44,6 +48,10 @@ const struct admin_flag cmd_container_keep_flags[] = {
     ADMIN_FLAG(TEXT, "kubernetes", "HOST:PORT", "Kubernetes API server, for --secret"),
     ADMIN_FLAG(
         TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
+    ADMIN_FLAG(TEXT, "console-secret", "NAME",
+        "put a random password into this Kubernetes Secret, if it has none"),
+    ADMIN_FLAG(TEXT, "operator-secret", "NAME",
+        "keep a copy of the operator's certificate and key in this Kubernetes Secret"),
     { 0 },
 };
 
@@ -186,6 +194,19 @@ static int role_keep(struct keeper *keeper, size_t index, struct reader tickets,
     return ADMIN_DONE;
 }
 
+/* A failure has been reported, and must not keep nodes from joining. The next round tries again. */
+static void secrets_keep(struct keeper *keeper)
+{
+    struct admin *admin = keeper->admin;
+
+    if (keeper->console_secret != NULL)
+        (void)kubernetes_secrets_keep_password(admin, &keeper->server, keeper->console_secret);
+    if (keeper->operator_secret != NULL && env_now_ns(admin->env) >= keeper->share_ns &&
+        kubernetes_secrets_share_operator(admin, &keeper->server, keeper->operator_secret,
+            keeper->meta.context.tls) == ADMIN_DONE)
+        keeper->share_ns = env_now_ns(admin->env) + SHARE_MS * UINT64_C(1000000);
+}
+
 static int round_run(struct keeper *keeper)
 {
     struct reader tickets;
@@ -195,6 +216,10 @@ static int round_run(struct keeper *keeper)
     ADMIN_TRY(operator_load(keeper, &keeper->meta.context));
     arena_reset(&keeper->meta.arena);
     int code = admin_token_list(&keeper->meta, &now_ms, &tickets);
+    /* The cluster has just accepted the certificate. The other pods wait for the tokens, so they
+     * start with the password. */
+    if (code == ADMIN_DONE && !keeper->admin->is_dry_run)
+        secrets_keep(keeper);
     for (size_t i = 0; code == ADMIN_DONE && i < ARRAY_COUNT(roles); i++)
         code = role_keep(keeper, i, tickets, now_ms);
     return code;
@@ -205,6 +230,10 @@ static int round_run(struct keeper *keeper)
 static int keeper_check(const struct keeper *keeper)
 {
     const bool has_secret = keeper->secret != NULL;
+    const struct {
+        const char *flag, *name;
+    } secrets[] = { { "--secret", keeper->secret }, { "--console-secret", keeper->console_secret },
+        { "--operator-secret", keeper->operator_secret } };
 
     if (keeper->directory == NULL || !env_uv_store_exists(keeper->directory))
         return tool_fail(
@@ -215,8 +244,15 @@ static int keeper_check(const struct keeper *keeper)
         has_secret != (keeper->server.account != NULL))
         return tool_fail(ADMIN_USAGE, "--secret", NULL,
             "--secret, --kubernetes and --account must be used together");
-    if (has_secret && !kubernetes_name_is_good(bytes_from_text(keeper->secret)))
-        return tool_fail(ADMIN_USAGE, "--secret", NULL, "the value is not a valid Secret name");
+    for (size_t i = 0; i < ARRAY_COUNT(secrets); i++) {
+        if (secrets[i].name == NULL)
+            continue;
+        if (!has_secret)
+            return tool_fail(ADMIN_USAGE, secrets[i].flag, NULL, "this flag needs --secret");
+        if (!kubernetes_name_is_good(bytes_from_text(secrets[i].name)))
+            return tool_fail(
+                ADMIN_USAGE, secrets[i].flag, NULL, "the value is not a valid Secret name");
+    }
     return ADMIN_DONE;
 }
 
@@ -225,6 +261,8 @@ int cmd_container_keep(struct admin *admin, const struct admin_args *args)
     struct keeper keeper = { .admin = admin,
         .directory = admin_args_text(args, "tokens", NULL),
         .secret = admin_args_text(args, "secret", NULL),
+        .console_secret = admin_args_text(args, "console-secret", NULL),
+        .operator_secret = admin_args_text(args, "operator-secret", NULL),
         .server = { admin_args_text(args, "kubernetes", NULL),
             admin_args_text(args, "account", NULL) },
         .ttl_ms = admin_args_number(args, "ttl", TTL_MS_DEFAULT) };

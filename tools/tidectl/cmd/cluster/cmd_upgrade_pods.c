@@ -1,6 +1,7 @@
-/* tidectl upgrade pods: the Job of the Helm chart. It looks at the StatefulSets and their pods,
- * takes the step that core/pod_upgrade.h decides, and repeats that until all pods are up to date.
- * It stores nothing, so it may be killed at any time, and two of them may run at once. */
+/* tidectl upgrade pods: the upgrade pod of the Helm chart. It looks at the StatefulSets and their
+ * pods, takes the step that core/pod_upgrade.h decides, and repeats that until all pods are up to
+ * date, or with --follow until it is stopped. It stores nothing, so it may be killed at any time,
+ * and two of them may run at once. */
 #include <stdio.h>
 
 #include "base/text.h"
@@ -9,6 +10,7 @@
 #include "tools/tidectl/cmd/cluster/pod_json.h"
 
 #define LOOK_MS    2000u
+#define IDLE_MS    10000u /* between two looks while no pod is outdated */
 #define PATH_BYTES ((ADMIN_REPEAT_MAX + 1) * (size_t)POD_NAME_BYTES)
 #define LINE_BYTES 1024
 
@@ -26,6 +28,7 @@ const struct admin_flag cmd_container_upgrade_flags[] = {
     ADMIN_FLAG(TEXT, "kubernetes", "HOST:PORT", "Kubernetes API server"),
     ADMIN_FLAG(
         TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
+    ADMIN_FLAG(BOOL, "follow", "", "keep running, and roll out later changes too"),
     { 0 },
 };
 
@@ -233,19 +236,20 @@ int cmd_container_upgrade(struct admin *admin, const struct admin_args *args)
         .server = { admin_args_text(args, "kubernetes", NULL),
             admin_args_text(args, "account", NULL) },
         .set_names = admin_args_value(args, "statefulset") };
+    const bool follows = admin_args_has(args, "follow");
     bool is_done = false;
     int code = flags_check(&upgrade);
 
     if (code != ADMIN_DONE)
         return code;
-    /* With exit 0, Kubernetes would take the Job for complete, and start no other pod for it. */
-    cmd_container_end_on_signal(admin, ADMIN_FAILED);
+    /* With exit 0, Kubernetes would take the upgrade for complete. */
+    cmd_container_end_on_signal(admin, follows ? ADMIN_DONE : ADMIN_FAILED);
     for (;;) {
         code = round_run(&upgrade, &is_done);
-        if (is_done || admin->is_dry_run || code == ADMIN_USAGE)
+        if ((is_done && !follows) || admin->is_dry_run || code == ADMIN_USAGE)
             break;
-        if (!admin_pause(admin, LOOK_MS, UINT64_MAX)) {
-            if (code == ADMIN_DONE)
+        if (!admin_pause(admin, is_done ? IDLE_MS : LOOK_MS, UINT64_MAX)) {
+            if (code == ADMIN_DONE && !is_done)
                 code = tool_fail(ADMIN_FAILED, "upgrade pods", "run the command again to continue",
                     "--timeout expired before all pods were up to date and ready");
             break;
