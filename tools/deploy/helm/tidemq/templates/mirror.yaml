@@ -26,10 +26,7 @@ volumeMounts:
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "tidemq.labels" . | nindent 4 }}
-    app.kubernetes.io/component: mirror
+  {{- include "tidemq.metadata" (list . $name "mirror") | nindent 2 }}
 spec:
   # A second mirror of the same topics would be refused, so the old pod ends before the new one starts.
   replicas: 1
@@ -41,18 +38,13 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "tidemq.selector" . | nindent 8 }}
-        app.kubernetes.io/component: mirror
+        {{- include "tidemq.podLabels" (list . "mirror") | nindent 8 }}
       annotations:
         {{- /* The compute nodes export the mirror's metrics. */}}
-        {{- merge (dict "prometheus.io/scrape" "false") .Values.podAnnotations | toYaml | nindent 8 }}
+        {{- include "tidemq.texts" (list .Values.commonAnnotations .Values.podAnnotations (dict "prometheus.io/scrape" "false")) | nindent 8 }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
       serviceAccountName: {{ include "tidemq.name" . }}-node
-      {{- include "tidemq.podSecurity" . | nindent 6 }}
-      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
-      tolerations: {{ $mirror.tolerations | default list | toJson }}
+      {{- include "tidemq.podSpec" (list . $mirror) | nindent 6 }}
       nodeSelector: {{ $mirror.nodeSelector | default dict | toJson }}
       # Only the first pod needs the tokens to be valid. Later pods find the certificates in the volume.
       initContainers:
@@ -95,10 +87,7 @@ spec:
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "tidemq.labels" . | nindent 4 }}
-    app.kubernetes.io/component: mirror
+  {{- include "tidemq.metadata" (list . $name "mirror") | nindent 2 }}
 spec:
   accessModes: [ReadWriteOnce]
   {{- with $volume.storageClass }}

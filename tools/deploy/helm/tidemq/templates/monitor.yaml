@@ -4,9 +4,8 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ include "tidemq.name" . }}
-  labels:
-    {{- merge (include "tidemq.labels" . | fromYaml) ($monitor.labels | default dict) | toYaml | nindent 4 }}
+  {{- $metadata := include "tidemq.metadata" (list . (include "tidemq.name" .) "") | fromYaml }}
+  {{- set $metadata "labels" (include "tidemq.texts" (list $monitor.labels $metadata.labels) | fromYaml) | toYaml | nindent 2 }}
 spec:
   selector:
     matchLabels:

@@ -1,84 +1,99 @@
-{{- /* The Job that restarts outdated pods, and its rights. It is not a hook, so Helm does not wait for it while a node is down. */}}
-{{- $name := include "tidemq.name" . }}
-{{- $sets := include "tidemq.sets" . | fromYamlArray }}
+{{- /*
+The pod that restarts outdated pods, and its rights. Helm, Argo CD and Flux take a StatefulSet with the strategy OnDelete for ready
+at once, but they all wait for a Deployment. This one is ready when its init container has found every pod up to date and ready.
+
+A Job would not do: a revert from `helm template` would find its earlier Job completed. Nor would a hook, for which Helm waits
+even without --wait.
+*/}}
+{{- $name := printf "%s-upgrade" (include "tidemq.name" .) }}
+{{- $bucket := .Values.bucket | default dict }}
 {{- $setNames := list }}
 {{- $podNames := list }}
-{{- range $set := $sets }}
+{{- range $set := include "tidemq.sets" . | fromYamlArray }}
 {{- $setNames = append $setNames $set.name }}
-{{- $count := ternary (add1 (max $set.replicas $.Values.autoscaling.maxReplicas)) $set.replicas (eq $set.role "compute") }}
-{{- range until (int $count) }}{{ $podNames = append $podNames (printf "%s-%d" $set.name .) }}{{ end }}
+{{- /* Pods beyond the values exist while they are drained, and where the provisioner has added them. */}}
+{{- $most := get (dict "meta" 5 "storage" (max 32 $.Values.storage.maxReplicas) "compute" $.Values.autoscaling.maxReplicas) $set.role }}
+{{- range until (max $set.replicas $most | add1 | int) }}{{ $podNames = append $podNames (printf "%s-%d" $set.name .) }}{{ end }}
 {{- end }}
 
-{{- define "tidemq.upgradeSpec" -}}
-{{- $name := include "tidemq.name" . }}
-{{- /* An image from before 0.13.0 lacks the command. */}}
-{{- $tag := .Values.image.tag | default .Chart.AppVersion }}
-{{- if regexMatch `^v?0\.([0-9]|1[0-2])\.` $tag }}{{ $tag = .Chart.AppVersion }}{{ end -}}
-# However often its pod is lost, the upgrade has to go on.
-backoffLimit: 1000000
-template:
-  metadata:
-    labels:
+{{- /* (list $ tag) */}}
+{{- define "tidemq.upgradeContainer" -}}
+{{- $ := first . -}}
+{{ include "tidemq.toolContainer" . }}
+resources: {{ toJson $.Values.tidectl.resources }}
+volumeMounts:
+  - {name: account, mountPath: /var/run/account, readOnly: true}
+args:
+  - upgrade
+  - pods
+  - --kubernetes={{ $.Values.apiServer }}
+  - --account=/var/run/account
+  {{- range include "tidemq.sets" $ | fromYamlArray }}
+  - --statefulset={{ .name }}
+  {{- end }}
+{{- end }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "tidemq.metadata" (list . $name "upgrade") | nindent 2 }}
+spec:
+  replicas: 1
+  # With a rolling update, the ready pod of the previous change would make the release look ready.
+  strategy: {type: Recreate}
+  # A compute pod alone can take ten minutes to stop.
+  progressDeadlineSeconds: 86400
+  revisionHistoryLimit: 2
+  selector:
+    matchLabels:
       {{- include "tidemq.selector" . | nindent 6 }}
       app.kubernetes.io/component: upgrade
-      # The proxy of a service mesh would keep the Job from completing.
-      sidecar.istio.io/inject: "false"
-    annotations: {linkerd.io/inject: disabled}
-  spec:
-    restartPolicy: OnFailure
-    automountServiceAccountToken: false
-    enableServiceLinks: false
-    serviceAccountName: {{ $name }}-upgrade
-    {{- include "tidemq.podSecurity" . | nindent 4 }}
-    imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
-    tolerations: {{ toJson .Values.meta.tolerations }}
-    nodeSelector: {{ toJson .Values.meta.nodeSelector }}
-    containers:
-      - name: upgrade
-        image: {{ printf "%s/tidectl:%s" .Values.image.repository $tag | quote }}
-        {{- include "tidemq.containerPolicy" . | nindent 8 }}
-        resources: {{ toJson .Values.tidectl.resources }}
-        volumeMounts:
-          - {name: account, mountPath: /var/run/account, readOnly: true}
-        args:
-          - upgrade
-          - pods
-          - --kubernetes={{ .Values.apiServer }}
-          - --account=/var/run/account
-          {{- range include "tidemq.sets" . | fromYamlArray }}
-          - --statefulset={{ .name }}
-          {{- end }}
-    volumes:
-      {{- include "tidemq.accountVolume" . | nindent 6 }}
-{{- end }}
-
-{{- $spec := include "tidemq.upgradeSpec" . }}
-{{- $nodes := include (print .Template.BasePath "/nodes.yaml") . }}
-apiVersion: batch/v1
-kind: Job
-metadata:
-  # A Job runs once, so each change needs a new name. The hash is for `helm template`, whose revision is always 1.
-  name: {{ $name }}-upgrade-{{ .Release.Revision }}-{{ print $spec $nodes | sha256sum | trunc 8 }}
-  labels:
-    {{- include "tidemq.labels" . | nindent 4 }}
-    app.kubernetes.io/component: upgrade
-spec:
-  {{- $spec | nindent 2 }}
+  template:
+    {{- $nodes := include (print .Template.BasePath "/nodes.yaml") . | sha256sum }}
+    {{- include "tidemq.toolPod" (list . "upgrade" (dict "checksum/nodes" $nodes "kubectl.kubernetes.io/default-container" "upgrade")) | nindent 4 }}
+      serviceAccountName: {{ $name }}
+      initContainers:
+        - name: upgrade
+          {{- /* An image from before 0.13.0 lacks the command. */}}
+          {{- $lacksCommand := regexMatch `^v?0\.([0-9]|1[0-2])\.` (.Values.image.tag | default "") }}
+          {{- include "tidemq.upgradeContainer" (list . (ternary .Chart.AppVersion "" $lacksCommand)) | nindent 10 }}
+        {{- if $bucket.url }}
+        # Every storage node tests the bucket, so this runs when all of them have the credentials.
+        - name: bucket
+          {{- include "tidemq.toolContainer" (list . "") | nindent 10 }}
+          {{- include "tidemq.operatorEnv" . | nindent 10 }}
+          resources: {{ toJson .Values.tidectl.resources }}
+          volumeMounts:
+            - {name: operator, mountPath: /var/run/operator, readOnly: true}
+            {{- if $bucket.passphraseSecret }}
+            - {name: passphrase, mountPath: /etc/tidemq/passphrase, readOnly: true}
+            {{- end }}
+          args:
+            {{- include "tidemq.bucketArguments" . | nindent 12 }}
+        {{- end }}
+      containers:
+        # For changes that give this Deployment no new pod, such as `kubectl rollout restart`.
+        - name: follow
+          {{- include "tidemq.upgradeContainer" (list . (ternary "" .Chart.AppVersion (empty (include "tidemq.isOldImage" .)))) | nindent 10 }}
+            - --follow
+      volumes:
+        {{- include "tidemq.accountVolume" . | nindent 8 }}
+        {{- if $bucket.url }}
+        - {name: operator, secret: {secretName: {{ include "tidemq.name" . }}-operator, defaultMode: 0440}}
+        {{- with $bucket.passphraseSecret }}
+        - {name: passphrase, secret: {secretName: {{ quote . }}, defaultMode: 0440, optional: true}}
+        {{- end }}
+        {{- end }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $name }}-upgrade
-  labels:
-    {{- include "tidemq.labels" . | nindent 4 }}
+  {{- include "tidemq.metadata" (list . $name "") | nindent 2 }}
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ $name }}-upgrade
-  labels:
-    {{- include "tidemq.labels" . | nindent 4 }}
+  {{- include "tidemq.metadata" (list . $name "") | nindent 2 }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: {{ toJson $setNames }}, verbs: [get]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
@@ -88,9 +103,7 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ $name }}-upgrade
-  labels:
-    {{- include "tidemq.labels" . | nindent 4 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-upgrade}
+  {{- include "tidemq.metadata" (list . $name "") | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}-upgrade, namespace: {{ .Release.Namespace | quote }}}
+  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}
