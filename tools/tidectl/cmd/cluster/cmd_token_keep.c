@@ -29,8 +29,8 @@ struct keeper {
     struct admin *admin;
     struct admin_meta meta;
     const char *directory, *secret;
-    const char *console_secret, *operator_secret; /* NULL: there is none to keep */
-    uint64_t share_ns;                            /* when operator_secret is written next */
+    const char *password_secret, *operator_secret; /* NULL: there is none to keep */
+    uint64_t share_ns;                             /* when operator_secret is written next */
     struct kubernetes_server server;
     uint64_t ttl_ms;
     char certificate[ENROL_PEM_BYTES_MAX]; /* the operator's that is in use */
@@ -48,8 +48,8 @@ const struct admin_flag cmd_container_keep_flags[] = {
     ADMIN_FLAG(TEXT, "kubernetes", "HOST:PORT", "Kubernetes API server, for --secret"),
     ADMIN_FLAG(
         TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
-    ADMIN_FLAG(TEXT, "console-secret", "NAME",
-        "put a random password into this Kubernetes Secret, if it has none"),
+    ADMIN_FLAG(TEXT, "password-secret", "NAME",
+        "put a random password for the console into this Kubernetes Secret, if it has none"),
     ADMIN_FLAG(TEXT, "operator-secret", "NAME",
         "keep a copy of the operator's certificate and key in this Kubernetes Secret"),
     { 0 },
@@ -199,8 +199,8 @@ static void secrets_keep(struct keeper *keeper)
 {
     struct admin *admin = keeper->admin;
 
-    if (keeper->console_secret != NULL)
-        (void)kubernetes_secrets_keep_password(admin, &keeper->server, keeper->console_secret);
+    if (keeper->password_secret != NULL)
+        (void)kubernetes_secrets_keep_password(admin, &keeper->server, keeper->password_secret);
     if (keeper->operator_secret != NULL && env_now_ns(admin->env) >= keeper->share_ns &&
         kubernetes_secrets_share_operator(admin, &keeper->server, keeper->operator_secret,
             keeper->meta.context.tls) == ADMIN_DONE)
@@ -232,7 +232,8 @@ static int keeper_check(const struct keeper *keeper)
     const bool has_secret = keeper->secret != NULL;
     const struct {
         const char *flag, *name;
-    } secrets[] = { { "--secret", keeper->secret }, { "--console-secret", keeper->console_secret },
+    } secrets[] = { { "--secret", keeper->secret },
+        { "--password-secret", keeper->password_secret },
         { "--operator-secret", keeper->operator_secret } };
 
     if (keeper->directory == NULL || !env_uv_store_exists(keeper->directory))
@@ -261,7 +262,7 @@ int cmd_container_keep(struct admin *admin, const struct admin_args *args)
     struct keeper keeper = { .admin = admin,
         .directory = admin_args_text(args, "tokens", NULL),
         .secret = admin_args_text(args, "secret", NULL),
-        .console_secret = admin_args_text(args, "console-secret", NULL),
+        .password_secret = admin_args_text(args, "password-secret", NULL),
         .operator_secret = admin_args_text(args, "operator-secret", NULL),
         .server = { admin_args_text(args, "kubernetes", NULL),
             admin_args_text(args, "account", NULL) },

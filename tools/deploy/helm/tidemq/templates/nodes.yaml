@@ -149,7 +149,7 @@ spec:
             - --kubernetes={{ $.Values.apiServer }}
             - --account=/var/run/account
             {{- if and $hasConsole (not $console.passwordSecret) }}
-            - --console-secret={{ $name }}-console
+            - --password-secret={{ $name }}-console
             {{- end }}
             {{- if include "tidemq.sharesOperator" $ }}
             - --operator-secret={{ $name }}-operator
