@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/cluster/sim_replace.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_upgrade.h"
 #include "net/rpc/enrol_client.h"
 #include "net/tls_certificate.h"
@@ -304,6 +305,21 @@ static bool is_alone(struct sim_join *join, uint32_t index)
     return true;
 }
 
+static const char *replace_a_node(struct sim_join *join)
+{
+    struct writer out = writer_make(join->payload, sizeof(join->payload));
+    struct invitation invitation;
+
+    invitation_draw(join, &invitation);
+    invitation.token.role = invitation.ticket.role = ENROL_STORAGE;
+    invitation.ticket.uses = 2;
+    enrol_ticket_encode(&out, &invitation.ticket);
+    if (sim_operator_submit(join->op, &(struct meta_command){ .type = META_TOKEN_CREATE,
+                                          .payload = writer_slice(&out) }) != STATUS_OK)
+        return "no token can be created after the heal";
+    return sim_replace_run(join->op, &invitation.token);
+}
+
 const char *sim_join_end(struct sim_join *join)
 {
     if (join == NULL)
@@ -325,6 +341,8 @@ const char *sim_join_end(struct sim_join *join)
             wrong = "two have one name or one id";
         mem_free(join->env->mem, newcomer_at(join, i)->key);
     }
+    if (wrong == NULL && join->world->options.joins == 2 && join->step != ADOPT)
+        wrong = replace_a_node(join);
     (void)text_format(op->text, sizeof(op->text), "%s", wrong != NULL ? wrong : join->wrong);
     mem_free(join->env->mem, join->old_pem);
     mem_free(join->env->mem, join);
