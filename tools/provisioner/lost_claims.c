@@ -6,7 +6,6 @@
 #include "net/proto/voters.h"
 #include "tools/provisioner/core/claim_marks.h"
 
-#define LOOK_MS    5000u
 #define PATH_BYTES 1024
 
 struct look {
@@ -15,21 +14,22 @@ struct look {
     const char *namespace_name, *release;
 };
 
-static const char *explain(const struct look *look, const char *step, const struct claim_mark *claim,
-    const struct admin_answer *answer)
+static const char *explain(const struct look *look, const char *step,
+    const struct claim_mark *claim, const struct admin_answer *answer)
 {
     (void)text_format(look->api->why, sizeof(look->api->why), "%s %s: %s", step, claim->pod,
         answer->text[0] != 0 ? answer->text : status_text(answer->status));
     return look->api->why;
 }
 
-static void voters_call(const struct look *look, enum voters_action action, struct uuid node,
-    struct admin_answer *out)
+static void voters_call(
+    const struct look *look, enum voters_action action, struct uuid node, struct admin_answer *out)
 {
     uint8_t bytes[VOTERS_CHANGE_BYTES];
     struct writer request = writer_make(bytes, sizeof(bytes));
 
-    voters_change_encode(&request, &(struct voters_change){ .action = (uint8_t)action, .node = node });
+    voters_change_encode(
+        &request, &(struct voters_change){ .action = (uint8_t)action, .node = node });
     admin_meta_call(look->meta, VOTERS_CHANGE, writer_slice(&request),
         admin_deadline_ns(look->meta->admin), out);
 }
@@ -41,8 +41,8 @@ static const char *remove_old_self(const struct look *look, const struct claim_m
     struct replacement_answer old;
     struct admin_answer answer;
 
-    admin_meta_call(
-        look->meta, REPLACEMENT_ASK, bytes_from_text(claim->pod), admin_deadline_ns(admin), &answer);
+    admin_meta_call(look->meta, REPLACEMENT_ASK, bytes_from_text(claim->pod),
+        admin_deadline_ns(admin), &answer);
     struct reader in = { answer.result };
     if (answer.status != STATUS_OK || reader_copy(&in, &old, sizeof(old)) != STATUS_OK ||
         old.state != REPLACEMENT_SAFE)
@@ -140,13 +140,9 @@ static const char *look_at_claims(const struct look *look, const struct json_val
 const char *lost_claims_look(
     struct admin_meta *meta, struct api *api, const char *namespace_name, const char *release)
 {
-    static uint64_t next_ms;
     const struct look look = { meta, api, namespace_name, release };
     struct json_value *claims = NULL;
 
-    if (env_now_ms(meta->admin->env) < next_ms)
-        return NULL;
-    next_ms = env_now_ms(meta->admin->env) + LOOK_MS;
     const char *why = list_read(&look, "persistentvolumeclaims", &claims)
                           ? look_at_claims(&look, json_get(claims, "items"))
                           : api->why;

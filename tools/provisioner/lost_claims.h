@@ -6,7 +6,6 @@
 #include "tools/admin/admin_meta.h"
 #include "tools/provisioner/api.h"
 
-/* `release` is the label app.kubernetes.io/instance. Returns NULL, or what is wrong. It does
- * nothing if it was called a few seconds ago. */
+/* `release` is the label app.kubernetes.io/instance. Returns NULL, or what is wrong. */
 const char *lost_claims_look(
     struct admin_meta *meta, struct api *api, const char *namespace_name, const char *release);

@@ -10,8 +10,7 @@ void health_say_replacement(struct health_judge *judge, const struct health_node
 
     SAY(judge->finding->problem,
         "This node is silent, and a node with an empty data directory waits to take its name.%s",
-        node->replacement == REPLACEMENT_UNSAFE
-            ? " The other nodes may lack some of its messages."
+        node->replacement == REPLACEMENT_UNSAFE ? " The other nodes may lack some of its messages."
         : node->replacement == REPLACEMENT_QUEUED ? " Another node is being replaced first."
                                                   : "");
     ADVISE(judge, "%s",

@@ -54,8 +54,9 @@ bool claim_marks_read(const struct json_value *claims, const struct json_value *
     const char *role =
         json_get_text(json_get(metadata, "labels"), "app.kubernetes.io/component", "");
 
-    if ((strcmp(role, "meta") != 0 && strcmp(role, "storage") != 0) || claim_use_mark(claim) != NULL ||
-        is_deleted(metadata) || strncmp(name, CLAIM_MARKS_PREFIX, strlen(CLAIM_MARKS_PREFIX)) != 0 ||
+    if ((strcmp(role, "meta") != 0 && strcmp(role, "storage") != 0) ||
+        claim_use_mark(claim) != NULL || is_deleted(metadata) ||
+        strncmp(name, CLAIM_MARKS_PREFIX, strlen(CLAIM_MARKS_PREFIX)) != 0 ||
         name[strspn(name, NAME_LETTERS)] != 0 || uid[strspn(uid, NAME_LETTERS)] != 0)
         return false;
     *out = (struct claim_mark){ .name = name,

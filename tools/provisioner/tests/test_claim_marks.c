@@ -11,7 +11,8 @@
     CREATED("00") ",\"annotations\":{\"tidemq/used-since\":\"2027-01-05T21:" minute ":00.500Z\"}"
 #define POD(name, status, more)                                                                    \
     "{\"metadata\":{\"name\":\"" name "\"" more "},\"status\":{\"conditions\":"                    \
-    "[{\"type\":\"Initialized\",\"status\":\"True\"},{\"type\":\"Ready\",\"status\":\"" status "\"}]}}"
+    "[{\"type\":\"Initialized\",\"status\":\"True\"},{\"type\":\"Ready\",\"status\":\"" status     \
+    "\"}]}}"
 
 /* Returns a letter for each claim: '-' needs nothing, 'o' is old, 'n' is new, 'r' has a ready pod. */
 static const char *judge(const char *claims_text, const char *pods_text)
@@ -38,7 +39,8 @@ Test(claim_marks, a_claim_from_before_the_first_mark_is_old)
 {
     cr_expect_str_eq(judge("[" CLAIM("data-a", "meta", CREATED("30")) "]", "[]"), "o");
     cr_expect_str_eq(judge("[" CLAIM("data-a", "meta", MARKED("10")) "," CLAIM("data-b", "storage",
-                               CREATED("05")) "," CLAIM("data-c", "storage", CREATED("11")) "]", "[]"),
+                               CREATED("05")) "," CLAIM("data-c", "storage", CREATED("11")) "]",
+                         "[]"),
         "-on");
 }
 
@@ -53,8 +55,9 @@ Test(claim_marks, only_a_ready_pod_that_stays_marks_its_claim)
 
 Test(claim_marks, other_claims_and_malformed_ones_need_nothing)
 {
-    cr_expect_str_eq(judge("[7,{}," CLAIM("mq-mirror", "mirror", CREATED("30")) "," CLAIM(
-                               "data-a/b", "meta", CREATED("30")) "," CLAIM("data-a", "meta",
-                               "\"deletionTimestamp\":\"x\"") "]", "{}"),
+    cr_expect_str_eq(
+        judge("[7,{}," CLAIM("mq-mirror", "mirror", CREATED("30")) "," CLAIM("data-a/b", "meta",
+                  CREATED("30")) "," CLAIM("data-a", "meta", "\"deletionTimestamp\":\"x\"") "]",
+            "{}"),
         "-----");
 }
