@@ -9,9 +9,9 @@
 
 #define COMMAND_NS UINT64_C(5000000000)
 
-static const struct console_credential nobody = { .secret = { (const uint8_t *)"", 0 } };
+static const struct console_credential no_credential = { .secret = { (const uint8_t *)"", 0 } };
 
-/* What a credential borrows. Wipe it. */
+/* The buffers that a credential points into. The caller must wipe them. */
 struct found {
     struct seal_row_scratch scratch;
     struct bytes old_secret; /* empty: none is valid */
@@ -80,7 +80,7 @@ static struct console_credential key_find(
             &in.rest) != STATUS_OK ||
         api_key_decode(&in, &key) != STATUS_OK || !bytes_equal(key.name, name) ||
         (key.expires_ms != 0 && key.expires_ms <= time_ms(console)))
-        return nobody;
+        return no_credential;
     out->cluster_role = (enum cluster_role)key.role;
     memcpy(found->scratch.bytes, key.digest, sizeof(key.digest));
     return (struct console_credential){ .secret =
@@ -94,7 +94,7 @@ static struct console_credential credential_find(
     struct bytes name = bytes_from_text(out->name);
     struct meta_row row;
 
-    found->old_secret = nobody.secret;
+    found->old_secret = no_credential.secret;
     if (bytes_equal_text(name, CONSOLE_OPERATOR)) {
         out->cluster_role = console->config->console_password_admin ? CLUSTER_ROLE_ADMINISTRATOR
                                                                     : CLUSTER_ROLE_OPERATOR;
@@ -107,7 +107,7 @@ static struct console_credential credential_find(
         seal_keeper_open(metadata_node_keeper(console->voter), &row, &found->scratch) !=
             STATUS_OK ||
         !row.user.enabled || row.user.instance.value == 0)
-        return nobody;
+        return no_credential;
     if (row.user.old_until_ms > time_ms(console) && row.user.old_secret_key.size_bytes > 0)
         found->old_secret = row.user.old_secret_key;
     out->user = row.user;

@@ -95,7 +95,7 @@ enum status fsm_user_rotate(struct fsm_call *call)
     if (keep_ms != 0 && !BUG(call, rotation_keeps_stale_secret) &&
         (asked->id.value != row.user.id.value || asked->rotated_ms != row.user.rotated_ms))
         return fsm_call_refuse(
-            call, STATUS_CONFLICT, "somebody else has changed the user's secret in the meantime");
+            call, STATUS_CONFLICT, "another request has changed the user's secret in the meantime");
     TRY(fsm_user_mirror_note_change(call, &row.user));
     row.user.secret_key = asked->secret_key;
     row.user.old_secret_key = asked->old_secret_key;

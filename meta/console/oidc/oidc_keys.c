@@ -25,7 +25,7 @@ static bool is_local(const char *url)
     return false;
 }
 
-/* Whoever can change the keys on their way can log in as anyone. So only an issuer on this machine
+/* An attacker who changes the keys in transit can log in as anyone. So only an issuer on this machine
  * may do without TLS, and only for URLs of this machine. */
 static bool is_safe(const struct meta_config *config, const char *url)
 {

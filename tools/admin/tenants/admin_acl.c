@@ -178,7 +178,7 @@ static int grant(struct admin *admin, const struct admin_args *args, struct json
     if (!admin_args_has(args, "deny") && !row.user.is_restricted &&
         row.user.role != ACCESS_ROLE_NONE)
         admin_advise(
-            admin, "note: if it loses that role, it has only the rights that its rules give");
+            admin, "note: without that role, the user has only the rights that its rules give");
     else if (!admin_args_has(args, "deny") && !row.user.is_restricted)
         admin_advise(admin,
             "note: with its first allow rule, user %s becomes restricted and has only the "
