@@ -6,6 +6,7 @@
 
 #include "base/prng.h"
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/cluster/sim_filling.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_grey.h"
 #include "cluster-tests/sim/scenarios/cold/sim_cold.h"
 #include "cluster-tests/sim/scenarios/growth/sim_grow.h"
@@ -193,6 +194,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
                 sim_poison_draw(options);
             if (table[i].at == offsetof(struct sim_options, ceiling) && number != 0)
                 sim_ceiling_draw(options);
+            if (table[i].at == offsetof(struct sim_options, filling) && number != 0)
+                sim_filling_draw(options);
             if (table[i].at == offsetof(struct sim_options, outage) && number != 0)
                 sim_outage_draw(options);
             if (table[i].at == offsetof(struct sim_options, sparse) && number != 0)

@@ -12,6 +12,7 @@
 #include "cluster-tests/sim/scenarios/tenants/sim_ceiling.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_suffering.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_audit.h"
+#include "cluster-tests/sim/scenarios/cluster/sim_filling.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic.h"
 #include "cluster-tests/sim/scenarios/classic/sim_recreate.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_settings.h"
@@ -607,6 +608,7 @@ static void story(struct run *run)
     run->access = sim_access_start(&run->op);
     run->sparse = sim_sparse_start(&run->op, run->clients);
     run->ceiling = sim_ceiling_start(&run->op, run->clients);
+    struct sim_filling *filling = sim_filling_start(&run->op, run->clients);
     sim_client_start(run->clients);
     sim_filter_begin(run->clients);
     run->reorder = sim_fifo_start(&run->op);
@@ -633,6 +635,7 @@ static void story(struct run *run)
     check_text(run, sim_access_end(run->access));
     check_text(run, sim_settings_resume(&run->settings, run->clients));
     check_text(run, sim_ceiling_end(run->ceiling));
+    check_text(run, sim_filling_end(filling));
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
     must_outlast_grey(run);

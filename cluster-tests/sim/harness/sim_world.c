@@ -7,6 +7,7 @@
 #include "base/sql.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_bill.h"
+#include "cluster-tests/sim/scenarios/cluster/sim_filling.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_scrub.h"
 #include "cluster-tests/sim/harness/sim_tls.h"
 #include "cluster-tests/sim/scenarios/messages/sim_transaction.h"
@@ -202,6 +203,7 @@ static void add_node(struct sim_world *world, enum sim_role role, uint32_t numbe
     else
         configure_compute(node);
     sim_turnover_configure(node);
+    sim_filling_configure(node);
 }
 
 static void add_machines(struct sim_world *world)
@@ -232,7 +234,8 @@ static bool log_expects(void *context, const struct env_sim_node *machine, struc
 static void populate(struct sim_world *world, const struct sim_options *options)
 {
     const uint32_t counts[] = { (uint32_t)options->meta,
-        (options->restore != 0 ? 4 : (uint32_t)options->storage) + sim_turnover_spares(options),
+        (options->restore != 0 ? 4 : (uint32_t)options->storage) + sim_turnover_spares(options) +
+            sim_filling_spares(options),
         (uint32_t)options->compute };
 
     for (int role = SIM_META; role <= SIM_COMPUTE; role++) {
