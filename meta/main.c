@@ -331,7 +331,8 @@ static void config_check(const struct program *program, const struct meta_config
     if (oidc_roles_fault(config->oidc_roles) != NULL)
         program_die(program,
             "--oidc-roles: \"%s\" does not begin with GROUP=ROLE. A role is administrator, viewer, "
-            "INSTANCE:owner or INSTANCE:viewer", oidc_roles_fault(config->oidc_roles));
+            "INSTANCE:owner or INSTANCE:viewer",
+            oidc_roles_fault(config->oidc_roles));
     if (config->data[0] == 0)
         program_die(program, "--data: names no directory; see --help");
     if (config->ack_quorum > config->replicas)
