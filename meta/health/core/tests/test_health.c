@@ -494,7 +494,7 @@ static void expect(const char *name, const char *wanted, const char *command)
 
     health_judge(&facts, &report);
     for (const struct health_finding *one = report.findings; one < report.findings + report.count;
-         one++) {
+        one++) {
         size_t used = strlen(found);
 
         is_seen[one->kind] = true;
