@@ -348,6 +348,8 @@ const char *sim_filling_end(struct sim_filling *filling)
         struct sim_node *node = sim_world_node(filling->world, SIM_STORAGE, i);
 
         env_sim_disk_limit(node->machine, 0);
+        if (node->storage_config.disk_bytes != 0) /* A node reads it only at its start. */
+            sim_world_stop(node, false);
         node->storage_config.disk_bytes = 0;
     }
     filling->clients->think_ms = filling->world->options.think_ms;
