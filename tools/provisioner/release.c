@@ -69,6 +69,8 @@ long release_call(struct release *release, const char *method, const char *group
 static bool get(
     struct release *release, const char *group, const char *resource, struct json_value **out)
 {
+    /* A call blocks the event loop. After many in a row, the watch would count as silent. */
+    (void)admin_pause(release->api->admin, 1, UINT64_MAX);
     json_release(*out);
     if (!api_is_done(release_call(release, "GET", group, resource, NULL, out)))
         return false;

@@ -68,7 +68,7 @@ static void set_read(struct provisioner *self, const struct release_set *set, st
         pod->has_claim = true;
         pod->is_claim_deleted = release_metadata(claim, "deletionTimestamp")[0] != 0;
         pod->mark = mark_read(claim);
-        /* In doubt the pod is there, which keeps its claim. */
+        /* After a failed call, the pod counts as present, which keeps its claim. */
         pod->has_pod = pod->mark == PLAN_MARK_NONE || !pod_list(self, set, ordinal, &pods) ||
                        json_count(json_get(pods, "items")) > 0;
         json_release(pods);

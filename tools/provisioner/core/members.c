@@ -84,7 +84,7 @@ uint32_t members_needed(const struct members *members)
     uint32_t needed = 0;
 
     for (const struct members_instance *instance = members->instances; instance != NULL;
-         instance = (const struct members_instance *)instance->hh.next)
+        instance = (const struct members_instance *)instance->hh.next)
         needed = u32_max(needed, instance->replicas);
     return needed;
 }
