@@ -344,6 +344,14 @@ static struct raft_node *raft_create(struct metadata_node *node)
         .context = node });
 }
 
+static void assemble_storage_scaler(struct metadata_node *node)
+{
+    node->storage_scaler = (struct storage_scaler){ .config = node->config,
+        .reconcile = &node->reconcile,
+        .space = node->space,
+        .events = &node->events };
+}
+
 void metadata_node_assemble(struct metadata_node *node)
 {
     const struct meta_config *config = node->config;
@@ -400,10 +408,7 @@ void metadata_node_assemble(struct metadata_node *node)
         .propose = &node->propose,
         .reconcile = &node->reconcile,
         .name = config->name };
-    node->storage_scaler = (struct storage_scaler){ .config = config,
-        .reconcile = &node->reconcile,
-        .space = node->space,
-        .events = &node->events };
+    assemble_storage_scaler(node);
     assemble_security(node);
     assemble_recovery(node);
     assemble_voters(node);

@@ -90,9 +90,9 @@ void space_purged_text(uint64_t purged_bytes, uint64_t max_storage_bytes, uint64
     char out[SPACE_PURGED_TEXT_BYTES]);
 
 /* Reads an answer to META_STORAGE_WISH. Returns 0 if it is malformed. */
-static inline uint32_t space_wish_decode(struct bytes answer)
+static inline uint32_t space_wish_decode(struct bytes payload)
 {
-    struct reader in = { answer };
+    struct reader in = { payload };
     uint32_t count;
 
     return reader_u32_le(&in, &count) == STATUS_OK && count <= SPACE_NODES_MAX ? count : 0;

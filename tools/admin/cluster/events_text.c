@@ -17,26 +17,28 @@
 #define IDENTITY_DIGITS 12 /* in a line; JSON has all */
 #define TEXT_BYTES      4096
 
+/* The events whose sentence has no figures. */
+static const char *const plain[] = {
+    [EVENTS_NODE_LOST] = "the metadata leader gets no heartbeat from the node",
+    [EVENTS_NODE_REMOVED] = "the node was removed and cannot rejoin",
+    [EVENTS_NODE_DRAINS] = "the node is draining and gets no new work",
+    [EVENTS_NODE_TAKES_AGAIN] = "the node gets new work again",
+    [EVENTS_NODE_CORDONED] = "the node is cordoned and gets no new work",
+    [EVENTS_NODE_UNCORDONED] = "the node is no longer cordoned or marked for a drain",
+    [EVENTS_NODE_DRAIN_ASKED] = "an operator requested a drain of the node",
+    [EVENTS_NODE_STOPPED] = "the node was no longer needed and has stopped",
+    [EVENTS_NODE_SURPLUS] = "the node is no longer needed and hands over its shards",
+    [EVENTS_LOSS_ACCEPTED] = "an operator accepted the loss of blocks that no replica has",
+    [EVENTS_INSTANCE_FULL] = "the instance has reached its storage limit: sends are refused",
+    [EVENTS_INSTANCE_NOT_FULL] =
+        "the instance is below its storage limit: sends are accepted again",
+    [EVENTS_BUCKET_ATTACHED] = "the cluster uploads sealed segments to its bucket",
+    [EVENTS_BUCKET_DETACHING] = "the storage nodes download all segments from the bucket",
+    [EVENTS_BUCKET_DETACHED] = "the cluster no longer needs its bucket",
+};
+
 static void sentence(const struct events_record *record, char *out, size_t out_bytes)
 {
-    static const char *const plain[] = {
-        [EVENTS_NODE_LOST] = "the metadata leader gets no heartbeat from the node",
-        [EVENTS_NODE_REMOVED] = "the node was removed and cannot rejoin",
-        [EVENTS_NODE_DRAINS] = "the node is draining and gets no new work",
-        [EVENTS_NODE_TAKES_AGAIN] = "the node gets new work again",
-        [EVENTS_NODE_CORDONED] = "the node is cordoned and gets no new work",
-        [EVENTS_NODE_UNCORDONED] = "the node is no longer cordoned or marked for a drain",
-        [EVENTS_NODE_DRAIN_ASKED] = "an operator requested a drain of the node",
-        [EVENTS_NODE_STOPPED] = "the node was no longer needed and has stopped",
-        [EVENTS_NODE_SURPLUS] = "the node is no longer needed and hands over its shards",
-        [EVENTS_LOSS_ACCEPTED] = "an operator accepted the loss of blocks that no replica has",
-        [EVENTS_INSTANCE_FULL] = "the instance has reached its storage limit: sends are refused",
-        [EVENTS_INSTANCE_NOT_FULL] =
-            "the instance is below its storage limit: sends are accepted again",
-        [EVENTS_BUCKET_ATTACHED] = "the cluster uploads sealed segments to its bucket",
-        [EVENTS_BUCKET_DETACHING] = "the storage nodes download all segments from the bucket",
-        [EVENTS_BUCKET_DETACHED] = "the cluster no longer needs its bucket",
-    };
     uint16_t type = record->type;
     char identity[TEXT_UUID_BYTES];
 

@@ -16,7 +16,7 @@
 #define TRICKLE_MS     8000u /* a producer's pause while the disks are not to fill further */
 #define HEALTH_MS      5000u
 #define PATIENCE_MS    300000u
-#define WRONG_MS       100000u /* for which a wrong forecast is watched: three waits of the leader */
+#define WRONG_MS       100000u /* A wrong forecast is watched for three of the leader's waits. */
 #define LEAST_PERCENT  45u
 #define TIMELY_PERCENT 70u
 #define MOST_PERCENT   83u /* Above it the producers slow down, so that the usual judge applies. */
