@@ -31,11 +31,11 @@ enum meta_method {
     META_CERTIFY = 0x0122, /* a member's next certificates. Leader only */
     META_TOKENS = 0x0123,  /* the time u64, then each enrol_ticket. Leader only */
     META_ADOPT = 0x0124,   /* an operator hands over the CA's key. Leader only */
-    META_SEAL_KEY = 0x0128,  /* from voter to voter, see meta/security/seal_keeper.h */
-    META_OPERATORS = 0x0129, /* all of them, see operators.h. Leader only */
-    META_API_KEYS = 0x012a,  /* all of them, see api_key.h. Leader only */
-    META_TRY = 0x012b,       /* as META_COMMAND, but nothing is stored, and no row is answered */
-    META_COPIES = 0x0138,    /* how the segments' copies stand, see copies.h. Leader only */
+    META_SEAL_KEY = 0x0128,     /* from voter to voter, see meta/security/seal_keeper.h */
+    META_OPERATORS = 0x0129,    /* all of them, see operators.h. Leader only */
+    META_API_KEYS = 0x012a,     /* all of them, see api_key.h. Leader only */
+    META_TRY = 0x012b,          /* as META_COMMAND, but nothing is stored, and no row is answered */
+    META_COPIES = 0x0138,       /* how the segments' copies stand, see copies.h. Leader only */
     META_STORAGE_WISH = 0x013c, /* the storage nodes that it wants, see space.h. Leader only */
 };
 
