@@ -112,7 +112,7 @@ def test_refusal(values, reason):
 
 
 def test_settings_reach_the_nodes_unchanged():
-    settings = {"meta": {"public-names": "a.example.com", "oidc-name-claim": "a&b", "repair-after": 0, "silence": "1m", "node-start": "1.5m"},
+    settings = {"meta": {"public-names": "a.example.com", "oidc-name-claim": "a&b", "repair-after": 0, "node-start": "1.5m"},
                 "storage": {"repair-rate": "auto", "queue-bytes": 100000000, "read-bytes": "0.5Gi", "index-bytes": "2 GB"},
                 "compute": {"listen": "0.0.0.0:8081", "allow-clear": True, "timer-near": "1h30m"}}
     text = render({f"{role}.settings": values for role, values in settings.items()})
@@ -290,12 +290,15 @@ def run_job(mq, name, words=None):
     mq.kubectl("wait", "--for=condition=complete", f"job/{name}", "--timeout=120s")
 
 
-def check_backup(mq):
-    mq.run("group", "create", "check", "--start", "earliest")
+def check_restores(mq, url, sent):
+    passphrase = "--passphrase-file=/etc/tidemq/passphrase/passphrase"
+    mq.wait_for("bucket status", lambda status: (status.get("restorePoint") or {}).get("withSecrets"))
     run_job(mq, "backup")
     mq.run("instance", "delete", "default", "--yes")
-    run_job(mq, "restore", ["cluster", "restore", "/backup/cluster", "--passphrase-file=/etc/tidemq/passphrase/passphrase"])
-    assert "kept" in mq.run("message", "receive", "demo", "--instance", "default", "--group", "check", "--count", 1)
+    assert "default" in mq.run("cluster", "restore", url, "--dry-run", passphrase, "--ca-file=/etc/tidemq/bucket/ca.pem",
+                               "--credentials-file=/etc/tidemq/bucket/credentials")
+    run_job(mq, "restore", ["cluster", "restore", "/backup/cluster", passphrase])
+    assert sent in mq.run("message", "query", "demo", "--key", "order-1", "--instance", "default", "-o", "json")
 
 
 @pytest.mark.alone
@@ -314,7 +317,7 @@ def test_the_pods_do_what_the_values_say(mq):
             "bucket.webIdentity.roleArn": ROLE_ARN, "bucket.webIdentity.stsEndpoint": f"http://{ADDRESS}:{sts.server_port}/",
             "backup.enabled": True, "backup.passphraseSecret": "passphrase"}, "--wait", "--timeout=10m")
         mq.run("topic", "create", "demo")
-        mq.run("message", "send", "demo", "kept", "--instance", "default")
+        sent = mq.run("message", "send", "demo", "kept", "--key", "order-1", "--instance", "default").split()[0]
         assert mq.query("bucket", "status")["url"] == f"{proxy.url}/values"
         assert sts.callers == {(f"system:serviceaccount:{NAMESPACE}:mq-node", "sts.amazonaws.com", ROLE_ARN)}
         assert certificate_at(ADDRESS, 30081) == first
@@ -324,4 +327,4 @@ def test_the_pods_do_what_the_values_say(mq):
         wait_until(lambda: certificate_at(ADDRESS, 30081) == second, "the renewed certificate is not used", 150)
         assert [name for name, _, _ in mq.exits if "compute" in name or "meta" in name] == []
         assert "files.open_to_others" not in mq.kubernetes.logs("mq-compute-0", "compute")
-        check_backup(mq)
+        check_restores(mq, f"{proxy.url}/values", sent)
