@@ -5,7 +5,6 @@ import re
 import urllib.request
 
 import pytest
-
 from harness.wait import wait_until
 
 FILL_SECONDS = 300
