@@ -199,8 +199,7 @@ static MUST_USE enum status admit(struct authority *authority, const struct enro
     TRY(prove(authority, request, why));
     *why = "the name is taken by a silent node, which has to be removed first: `tidectl cluster "
            "health` says whether that is safe";
-    TRY(successors_note(
-        &authority->successors, authority->store, out, env_now_ms(authority->env)));
+    TRY(successors_note(&authority->successors, authority->store, out, env_now_ms(authority->env)));
     TRY(authority_open(authority, &ca, why)); /* no use is spent where nothing can be issued */
     tls_ca_destroy(ca);
     return STATUS_OK;

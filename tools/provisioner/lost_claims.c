@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "net/proto/replacement.h"
 #include "net/proto/voters.h"
-#include "tools/provisioner/core/claim_marks.h"
+#include "tools/provisioner/claim_marks.h"
 
 #define PATH_BYTES 1024
 

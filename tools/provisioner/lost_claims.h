@@ -1,5 +1,5 @@
 /* Lets a metadata or storage pod with a new claim replace its silent old self. The claims' marks
- * show that a claim is new (core/claim_marks.h), and the leader says when the old node may be
+ * show that a claim is new (claim_marks.h), and the leader says when the old node may be
  * removed (net/proto/replacement.h). Each step is idempotent, so several provisioners may run. */
 #pragma once
 

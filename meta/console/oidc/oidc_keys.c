@@ -25,8 +25,8 @@ static bool is_local(const char *url)
     return false;
 }
 
-/* An attacker who changes the keys in transit can log in as anyone. So only an issuer on this machine
- * may do without TLS, and only for URLs of this machine. */
+/* An attacker who changes the keys in transit can log in as anyone. So only an issuer on this
+ * machine may do without TLS, and only for URLs of this machine. */
 static bool is_safe(const struct meta_config *config, const char *url)
 {
     return is_https(url) || (is_local(config->oidc_issuer) && is_local(url));

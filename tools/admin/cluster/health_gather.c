@@ -147,7 +147,8 @@ static void read_peers(
         if (node->row.role != META_ROLE_META)
             continue;
         peer->is_stalled |= probe_gauge(probe, PROBE_STALLED, label, 0) != 0;
-        peer->replacement = (uint8_t)probe_gauge(probe, REPLACEMENT_GAUGE, label, peer->replacement);
+        peer->replacement =
+            (uint8_t)probe_gauge(probe, REPLACEMENT_GAUGE, label, peer->replacement);
         uint64_t wall_ms = probe_gauge(probe, PROBE_WALL_MS, label, 0);
         if (wall_ms == 0 || peer->has_clock)
             continue;

@@ -1,5 +1,5 @@
 /* Goal: only a claim that was created after the marking began counts as new. */
-#include "tools/provisioner/core/claim_marks.h"
+#include "tools/provisioner/claim_marks.h"
 
 #include <criterion/criterion.h>
 
@@ -14,7 +14,7 @@
     "[{\"type\":\"Initialized\",\"status\":\"True\"},{\"type\":\"Ready\",\"status\":\"" status     \
     "\"}]}}"
 
-/* Returns a letter for each claim: '-' needs nothing, 'o' is old, 'n' is new, 'r' has a ready pod. */
+/* Returns a letter for each claim: '-' needs nothing, 'o' is old, 'n' is new, 'r' is ready. */
 static const char *judge(const char *claims_text, const char *pods_text)
 {
     static char letters[16];

@@ -7,8 +7,8 @@
  *   this is the first host of --join          `cluster init`
  *   else                                      wait for the token
  *
- * So a first node that has lost its disk makes no second cluster. On Kubernetes, the tokens end with
- * the release while its claims stay. So a claim that was in use also shows that a cluster exists. */
+ * So a first node that has lost its disk makes no second cluster. On Kubernetes, the tokens end
+ * with the release, but its claims stay. So a used claim also shows that a cluster exists. */
 #include "base/text.h"
 #include "net/address.h"
 #include "tools/admin/cluster/claim_use.h"
@@ -26,7 +26,8 @@ const struct admin_flag cmd_container_prepare_flags[] = {
     ADMIN_FLAG(
         TEXT, "node", "NAME", "name of this node, if it creates the cluster (default meta-1)"),
     ADMIN_FLAG(TEXT, "zone", "ZONE", "zone of this node, if it creates the cluster"),
-    ADMIN_FLAG(TEXT, "release", "NAME", "create no cluster if a claim of this Helm release is used"),
+    ADMIN_FLAG(
+        TEXT, "release", "NAME", "create no cluster if a claim of this Helm release is used"),
     ADMIN_FLAG(TEXT, "kubernetes", "HOST:PORT", "Kubernetes API server"),
     ADMIN_FLAG(
         TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
@@ -59,8 +60,8 @@ static int claims_check(struct admin *admin, const struct admin_args *args, bool
         *is_used |= claim_use_mark(json_at(claims, i)) != NULL;
     json_release(list);
     if (code == ADMIN_DONE && http_status != 200)
-        return tool_fail(ADMIN_FAILED, "claims", NULL, "Kubernetes returned status %u",
-            (unsigned)http_status);
+        return tool_fail(
+            ADMIN_FAILED, "claims", NULL, "Kubernetes returned status %u", (unsigned)http_status);
     if (*is_used)
         tool_say("other claims of this release have the data of a cluster, so this node creates "
                  "none. To start an empty cluster, delete all claims of the release");

@@ -1,5 +1,5 @@
 /* See claim_marks.h. Times are in RFC 3339 and UTC, so their first bytes compare as text. */
-#include "tools/provisioner/core/claim_marks.h"
+#include "tools/provisioner/claim_marks.h"
 
 #include <string.h>
 

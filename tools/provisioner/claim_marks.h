@@ -1,4 +1,4 @@
-/* Core. Distinguishes a pod's new PersistentVolumeClaim from its old one, which may look empty
+/* Distinguishes a pod's new PersistentVolumeClaim from its old one, which may look empty
  * because its volume is not mounted. A claim gets a mark when its pod is ready for the first time.
  *
  * Claims from before the first mark, such as those of an earlier version, have had no chance to get
