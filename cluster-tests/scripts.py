@@ -168,7 +168,7 @@ add("chaos", "e2e/faults/failover")
 
 for kind in ("systemd", "images", "dev-image", "compose", "helm", "provisioner", "fresh"):
     add("deploy", f"deploy/{kind}", "alone", f"deploy-{kind}")
-for part in ("autoscaling", "mirror", "bucket", "upgrades", "oldest"):
+for part in ("autoscaling", "mirror", "bucket"):
     add("deploy", f"deploy/helm {part}", "alone", f"deploy-{part}")
 for processor in ("amd64", "arm64"):
     add("deploy", f"deploy/portable {processor}", "alone", f"deploy-portable-{processor}")

@@ -42,7 +42,7 @@ def test_selection(known, monkeypatch):
             ("build lint unit", "build/dev lint-selftest meta_tests", "build/asan analyze-deep"),
             ("classic-faults", "classic-faults/owner_dies/5.5.1", "classic-faults/owner_dies/go"),
             ("nightly classic-faults", "classic-faults/owner_dies/go", "failover"),
-            ("full", "failover retention rolling deploy-helm sim-long/5000", "perf-size growth"),
+            ("full", "failover retention rolling helm/default_values sim-long/5000", "perf-size growth"),
             ("full --job messages", "retention", "failover"),
             ("nightly --only sim-.* sim", "sim-long/5000", "meta_sim_tests"),
             ("script upgrade", "upgrade", "outputs"),

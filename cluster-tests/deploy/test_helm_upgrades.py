@@ -1,57 +1,35 @@
-#!/usr/bin/env python3
-"""Goal: `helm upgrade` and `helm rollback` never take a quorum down, keep the pause after each pod, and end with every pod up to date.
+"""`helm upgrade` and `helm rollback` never take a quorum down, keep the pause after each pod, and end with every pod up to date.
 
-usage: helm_upgrades.py DIR      run by `cluster-tests/deploy/helm upgrades`, whose control plane has its files in DIR
-
-Method: Helm, the API server, the controllers and the Job's tidectl are real, and the Job has only its service account's rights.
-The nodes' pods run nothing: this script sets their status. It watches all pods, and judges each deletion by the state of the other
-pods at that moment. Each scenario has a namespace of its own, and all run at the same time.
+Helm, the API server, the controllers and the upgrade pod's tidectl are real, and that pod has only its service account's rights. The
+nodes' pods run nothing, because the scenarios need exact combinations of crashed and unready pods: the test sets their status. It watches
+all pods, and judges each deletion by the state of the other pods at that moment.
 """
-import json
-import ssl
+import re
 import subprocess
-import sys
 import threading
 import time
 import traceback
 import urllib.error
-import urllib.request
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-DIR = Path(sys.argv[1])
-ROOT = Path(__file__).resolve().parents[2]
-CHART = "tools/deploy/helm/tidemq"
+import pytest
+from harness.kubernetes.control import ControlPlane
+from harness.kubernetes.host import OLDEST_TOOLS, TOOLS
+from harness.kubernetes.images import ROOT
+from harness.kubernetes.release import CHART
+from harness.wait import wait_until
+
+pytestmark = [pytest.mark.alone, pytest.mark.setup("deploy"), pytest.mark.timeout(2400)]
+
 EARLIER_COMMIT = "1ea5ba0c"  # 0.11.6, whose chart used rolling updates
 SHORT_PAUSE = 4
 SHORT_PAUSES = [f"--set={role}.minReadySeconds={SHORT_PAUSE}" for role in ("meta", "storage", "compute")]
-TLS = ssl.create_default_context(cafile=DIR / "ca.crt")
-TLS.verify_flags &= ~ssl.VERIFY_X509_STRICT  # The CA of this test has no key usages.
-DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=TLS))
 
 Json = dict[str, Any]
-
-
-def request(method: str, path: str, body: Json | None = None) -> Any:
-    headers = {"Authorization": "Bearer " + (DIR / "admin.token").read_text().strip(),
-               "Content-Type": "application/merge-patch+json" if method == "PATCH" else "application/json"}
-    data = None if body is None else json.dumps(body).encode()
-    return DIRECT.open(urllib.request.Request(f"https://127.0.0.1/{path}", data, headers, method=method))
-
-
-def api(method: str, path: str, body: Json | None = None) -> Any:
-    with request(method, path, body) as answer:
-        return json.load(answer)
-
-
-def within(seconds: float, what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, f"timeout: {what}"
-        time.sleep(0.5)
 
 
 @dataclass
@@ -86,31 +64,30 @@ class Pod:
 class Installation:
     """The release `mq` in one namespace, with the kubelet of its pods."""
 
-    def __init__(self, namespace: str) -> None:
+    def __init__(self, control: ControlPlane, namespace: str) -> None:
+        self.control, self.api, self.is_over = control, control.api, False
         self.namespace, self.path = namespace, f"api/v1/namespaces/{namespace}"
         self.pods: dict[str, Pod] = {}
         self.state_of: Callable[[Pod], str] = lambda _: "ready"  # or "unready", or "stopped"
-        self.runs_jobs = True
+        self.runs_upgrades = True
         self.pauses = dict.fromkeys(("meta", "storage", "compute"), SHORT_PAUSE)
         self.members: dict[str, str] = {}  # the name and the role of each pod that is judged
         self.restarted: list[str] = []
         self.violations: list[str] = []
-        self.log = DIR / f"{namespace}.job.log"
+        self.log = control.folder / f"{namespace}.upgrade.log"
         self.log.touch()
-        api("POST", "api/v1/namespaces", {"metadata": {"name": namespace, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
+        control.create_namespace(namespace)
         threading.Thread(target=self.watch, daemon=True).start()
         threading.Thread(target=self.act_as_kubelet, daemon=True).start()
 
     def watch(self) -> None:
-        for line in request("GET", f"{self.path}/pods?watch=true&resourceVersion=0"):
-            event = json.loads(line)
-            assert event["type"] != "ERROR", event
-            metadata = event["object"]["metadata"]
-            pod = self.pods.setdefault(metadata["uid"], Pod(event["object"]))
-            if pod.name in self.members and not pod.is_terminating and (event["type"] == "DELETED" or "deletionTimestamp" in metadata):
+        for kind, state in self.control.watch(f"{self.path}/pods"):
+            metadata = state["metadata"]
+            pod = self.pods.setdefault(metadata["uid"], Pod(state))
+            if pod.name in self.members and not pod.is_terminating and (kind == "DELETED" or "deletionTimestamp" in metadata):
                 self.judge(pod)
-            pod.json = event["object"]
-            if event["type"] == "DELETED":
+            pod.json = state
+            if kind == "DELETED":
                 del self.pods[metadata["uid"]]
 
     def judge(self, deleted: Pod) -> None:
@@ -124,7 +101,7 @@ class Installation:
                 self.violations.append(f"{deleted.name} was deleted while {name} was {'down' if since is None else 'within its pause'}")
 
     def act_as_kubelet(self) -> None:
-        while True:
+        while not self.is_over:
             time.sleep(0.5)
             for pod in list(self.pods.values()):
                 try:
@@ -138,85 +115,93 @@ class Installation:
         if pod.is_terminating:
             if pod.process is not None and pod.process.poll() is None:
                 pod.process.terminate()
-                if pod.process.wait() == 0 and "done" not in self.log.read_text().splitlines()[-1]:
-                    self.violations.append("an interrupted Job exits with 0")
-            if pod.role == "upgrade" and pod.reported != "complete":
-                api("PATCH", f"{path}/status", {"status": {"phase": "Failed"}})
-            api("DELETE", path, {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}})
+                if pod.process.wait() == 0 and not pod.reported and "done" not in self.log.read_text().splitlines()[-1]:
+                    self.violations.append("an interrupted upgrade exits with 0")
+            self.api("DELETE", path, {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}})
         elif "nodeName" not in pod.json["spec"]:
-            api("POST", f"{path}/binding", {"metadata": {"name": pod.name, "uid": uid}, "target": {"name": "machine"}})
+            self.api("POST", f"{path}/binding", {"metadata": {"name": pod.name, "uid": uid}, "target": {"name": "machine"}})
         elif pod.role == "upgrade":
-            self.run_job(pod)
+            self.run_upgrade(pod)
         elif pod.reported != (state := self.state_of(pod)):
-            now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-            container = {"waiting": {"reason": "CrashLoopBackOff"}} if state == "stopped" else {"running": {"startedAt": now}}
-            pod.ready_since = time.monotonic() if state == "ready" else None
-            api("PATCH", f"{path}/status", {"metadata": {"uid": uid}, "status": {
-                "phase": "Running", "containerStatuses": [{"name": pod.role, "state": container}],
-                "conditions": [{"type": "Ready", "status": str(state == "ready"), "lastTransitionTime": now}]}})
-            pod.reported = state
+            self.report(pod, state)
 
-    def run_job(self, pod: Pod) -> None:
-        if pod.process is not None and pod.process.poll() == 0 and pod.reported != "complete":
-            api("PATCH", f"{self.path}/pods/{pod.name}/status", {"status": {"phase": "Succeeded"}})
-            pod.reported = "complete"
-        elif self.runs_jobs and (pod.process is None or pod.process.poll()):
-            account = DIR / f"{self.namespace}.{pod.name}"
+    def report(self, pod: Pod, state: str) -> None:
+        now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        container = {"waiting": {"reason": "CrashLoopBackOff"}} if state == "stopped" else {"running": {"startedAt": now}}
+        pod.ready_since = time.monotonic() if state == "ready" else None
+        self.api("PATCH", f"{self.path}/pods/{pod.name}/status", {"metadata": {"uid": pod.json["metadata"]["uid"]}, "status": {
+            "phase": "Running", "containerStatuses": [{"name": pod.role, "state": container}],
+            "conditions": [{"type": "Ready", "status": str(state == "ready"), "lastTransitionTime": now}]}})
+        pod.reported = state
+
+    def run_upgrade(self, pod: Pod) -> None:
+        """Runs the init container until it succeeds, and then the main one."""
+        if pod.process is not None and pod.process.poll() == 0 and not pod.reported:
+            self.report(pod, "ready")
+            pod.process = None
+        elif self.runs_upgrades and (pod.process is None or pod.process.poll()):
+            account = self.control.data / f"{self.namespace}.{pod.name}"
             account.mkdir(exist_ok=True)
-            token = api("POST", f"{self.path}/serviceaccounts/{pod.json['spec']['serviceAccountName']}/token", {"spec": {}})
+            token = self.api("POST", f"{self.path}/serviceaccounts/{pod.json['spec']['serviceAccountName']}/token", {"spec": {}})
             (account / "token").write_text(token["status"]["token"])
             (account / "namespace").write_text(self.namespace)
-            (account / "ca.crt").write_bytes((DIR / "ca.crt").read_bytes())
-            words = [word.replace("/var/run/account", str(account)) for word in pod.json["spec"]["containers"][0]["args"]]
+            (account / "ca.crt").write_bytes(self.control.certificate.read_bytes())
+            container, = pod.json["spec"]["containers" if pod.reported else "initContainers"]
+            words = [word.replace("/var/run/account", str(account)) for word in container["args"]]
             with self.log.open("a") as log:
                 pod.process = subprocess.Popen([ROOT / "build/bin/tidectl", *words], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def nodes(self) -> list[Pod]:
         return [pod for pod in list(self.pods.values()) if pod.role != "upgrade"]
 
-    def job_pods(self) -> list[Pod]:
+    def upgrade_pods(self) -> list[Pod]:
         return [pod for pod in list(self.pods.values()) if pod.process is not None and pod.process.poll() is None]
 
-    def run(self, *command: str, status: int = 0) -> str:
-        result = subprocess.run([*command, "--namespace", self.namespace], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                text=True, check=False)
-        assert result.returncode == status, f"{command}: {result.stdout}"
-        return result.stdout
+    def kill_upgrades(self) -> None:
+        for pod in self.upgrade_pods():
+            assert pod.process is not None
+            pod.process.kill()
 
-    def install(self, *flags: str, chart: Path = ROOT / CHART, pod_count: int = 8) -> None:
+    def run(self, *command: str, status: int = 0) -> str:
+        result = self.control.attempt(*command, "--namespace", self.namespace)
+        assert result.returncode == status, f"{command}: {result.stdout}{result.stderr}"
+        return result.stdout + result.stderr
+
+    def install(self, *flags: str, chart: Path = CHART, pod_count: int = 8) -> None:
         self.run("helm", "install", "mq", str(chart), "--set=image.tag=first,apiServer=127.0.0.1:443", *flags)
-        within(120, "the installation", lambda: sum(pod.is_ready for pod in self.nodes()) == pod_count)
-        if chart == ROOT / CHART:
+        wait_until(lambda: sum(pod.is_ready for pod in self.nodes()) == pod_count, "the installation", 120)
+        if chart == CHART:
             self.await_end("first")
         self.members = {pod.name: pod.role for pod in self.nodes()}
 
     def upgrade(self, tag: str, *flags: str, status: int = 0) -> str:
-        return self.run("helm", "upgrade", "mq", str(ROOT / CHART), "--reuse-values", f"--set=image.tag={tag}", *flags, status=status)
+        return self.run("helm", "upgrade", "mq", str(CHART), "--reuse-values", f"--set=image.tag={tag}", *flags, status=status)
 
     def fail(self, state_of: Callable[[Pod], str]) -> None:
         self.state_of = state_of
-        within(60, "the failures", lambda: all(pod.is_ready == (state_of(pod) == "ready") for pod in self.nodes()))
+        wait_until(lambda: all(pod.is_ready == (state_of(pod) == "ready") for pod in self.nodes()), "the failures", 60)
 
     def await_end(self, tag: str) -> None:
         def is_complete() -> bool:
-            jobs = api("GET", f"apis/batch/v1/namespaces/{self.namespace}/jobs")["items"]
-            return [job["status"].get("succeeded") for job in jobs] == [1]
+            deployment = self.api("GET", f"apis/apps/v1/namespaces/{self.namespace}/deployments/mq-upgrade")
+            counts = [deployment["status"].get(name) for name in ("observedGeneration", "replicas", "updatedReplicas", "readyReplicas")]
+            return counts == [deployment["metadata"]["generation"], 1, 1, 1]
 
-        within(900, "the Job", is_complete)
+        wait_until(is_complete, "the upgrade", 900)
         assert all(pod.is_ready and pod.tag == tag for pod in self.nodes()), [(pod.name, pod.tag) for pod in self.nodes()]
 
     def await_standstill(self, reason: str, restarted: list[str]) -> None:
-        within(120, reason, lambda: reason in self.log.read_text() and len(self.restarted) >= len(restarted))
+        wait_until(lambda: reason in self.log.read_text() and len(self.restarted) >= len(restarted), reason, 120)
         time.sleep(4 * SHORT_PAUSE)
         assert sorted(self.restarted) == sorted(restarted), self.restarted
 
 
 def from_the_earlier_chart(mq: Installation) -> None:
     """This one has the default pauses, and the values of the earlier chart."""
-    archive = subprocess.run(["git", "-C", ROOT, "archive", EARLIER_COMMIT, CHART], stdout=subprocess.PIPE, check=True).stdout
-    subprocess.run(["tar", "-x", "-C", DIR], input=archive, check=True)
+    archive = subprocess.check_output(["git", "-C", ROOT, "archive", f"{EARLIER_COMMIT}:tools/deploy/helm"])
+    subprocess.run(["tar", "-x", "-C", mq.control.data], input=archive, check=True)
     mq.pauses = {"meta": 35, "storage": 35, "compute": 60}
-    mq.install(chart=DIR / CHART)
+    mq.install(chart=mq.control.data / "tidemq")
     mq.upgrade("next")
     mq.await_end("next")
     order = " ".join(mq.restarted).replace("mq-", "")
@@ -259,32 +244,31 @@ def to_a_bad_image_and_back(mq: Installation) -> None:
     assert mq.restarted == ["mq-storage-2"] * 2, mq.restarted
 
 
-def in_zones_twice_with_killed_jobs(mq: Installation) -> None:
+def in_zones_twice_with_killed_upgrades(mq: Installation) -> None:
     mq.install(*SHORT_PAUSES, "--set=zones={US-ASHBURN-AD-1,eu_west.2,c},storage.replicas=4", pod_count=9)
     voter = next(pod.json["spec"] for pod in mq.nodes() if pod.name == "mq-meta-us-ashburn-ad-1-0")
     assert voter["nodeSelector"] == {"topology.kubernetes.io/zone": "US-ASHBURN-AD-1"}
     assert any(word.startswith("--join=mq-meta-us-ashburn-ad-1-0.") for word in voter["containers"][0]["args"])
     mq.upgrade("second")
-    within(120, "the first restart", lambda: mq.restarted)
+    wait_until(lambda: mq.restarted, "the first restart", 120)
     mq.upgrade("third")
-    within(120, "three restarts", lambda: len(mq.restarted) >= 3)
-    mq.run("kubectl", "delete", "pod", "--wait=false", mq.job_pods()[0].name)
-    within(180, "six restarts", lambda: len(mq.restarted) >= 6)
-    for pod in mq.job_pods():
-        assert pod.process is not None
-        pod.process.kill()
+    wait_until(lambda: len(mq.restarted) >= 3, "three restarts", 120)
+    mq.run("kubectl", "delete", "pod", "--wait=false", mq.upgrade_pods()[0].name)
+    wait_until(lambda: len(mq.restarted) >= 6, "six restarts", 180)
+    mq.kill_upgrades()
     mq.await_end("third")
 
 
 def within_the_disruption_budget(mq: Installation) -> None:
     budget = f"apis/policy/v1/namespaces/{mq.namespace}/poddisruptionbudgets/mq-storage"
     mq.install(*SHORT_PAUSES)
-    mq.runs_jobs = False
+    mq.runs_upgrades = False
+    mq.kill_upgrades()
     mq.upgrade("next")
-    api("PATCH", budget, {"spec": {"maxUnavailable": 0}})
-    mq.runs_jobs = True
+    mq.api("PATCH", budget, {"spec": {"maxUnavailable": 0}})
+    mq.runs_upgrades = True
     mq.await_standstill("wait: mq-storage-2 may not be evicted", [])
-    api("PATCH", budget, {"spec": {"maxUnavailable": 1}})
+    mq.api("PATCH", budget, {"spec": {"maxUnavailable": 1}})
     mq.await_end("next")
     for words in ("delete pod/other", "create pod/other --subresource=eviction", "patch statefulset/mq-meta", "get secret/mq-tokens"):
         mq.run("kubectl", "auth", "can-i", *words.split(), f"--as=system:serviceaccount:{mq.namespace}:mq-upgrade", status=1)
@@ -292,10 +276,11 @@ def within_the_disruption_budget(mq: Installation) -> None:
 
 def to_fewer_pods(mq: Installation) -> None:
     mq.install(*SHORT_PAUSES, "--set=storage.replicas=4", pod_count=9)
-    for value in ("meta.replicas=1", "storage.replicas=2", "zones={a,b,c}"):
+    for value in ("meta.replicas=1", "zones={a,b,c}"):
         assert "could cost a quorum" in mq.upgrade("first", f"--set={value}", status=1)
     mq.fail(lambda pod: "stopped" if pod.name == "mq-storage-0" else "ready")
-    assert "mq-storage-3, mq-storage-0 would be down" in mq.upgrade("first", "--set=storage.replicas=3", status=1)
+    mq.upgrade("first", "--set=storage.replicas=3")  # Only the provisioner stops a storage pod, and none runs here.
+    assert mq.api("GET", f"apis/apps/v1/namespaces/{mq.namespace}/statefulsets/mq-storage")["spec"]["replicas"] == 4
     assert not mq.restarted
     mq.fail(lambda pod: "stopped" if pod.name in ("mq-meta-1", "mq-meta-2") else "ready")  # as after `tidectl meta remove`
     mq.upgrade("first", "--set=meta.replicas=1")
@@ -306,37 +291,36 @@ def to_fewer_pods(mq: Installation) -> None:
 def with_autoscaling(mq: Installation) -> None:
     mq.install(*SHORT_PAUSES, "--set=autoscaling.enabled=true,autoscaling.maxReplicas=3", pod_count=7)
     mq.run("kubectl", "scale", "statefulset/mq-compute", "--replicas=3")
-    within(60, "three compute pods", lambda: sum(pod.is_ready for pod in mq.nodes()) == 9)
+    wait_until(lambda: sum(pod.is_ready for pod in mq.nodes()) == 9, "three compute pods", 60)
     mq.upgrade("next")
     mq.await_end("next")
     assert len(mq.nodes()) == 9
 
 
-def passes(scenario: Callable[[Installation], None]) -> bool:
-    mq = Installation(scenario.__name__.replace("_", "-"))
-    title = "helm: an upgrade " + scenario.__name__.replace("_", " ")
+def failure_of(control: ControlPlane, scenario: Callable[[Installation], None]) -> str:
+    mq = Installation(control, scenario.__name__.replace("_", "-"))
     try:
         scenario(mq)
         assert not mq.violations
     except Exception:
-        print(f"not ok - {title}\n{traceback.format_exc()}{mq.violations}\n{mq.log.read_text()[-2000:]}")
-        return False
+        return f"{scenario.__name__}: {traceback.format_exc()}{mq.violations}\n{mq.log.read_text()[-2000:]}\n"
     finally:
-        mq.runs_jobs = False
-        for pod in mq.job_pods():
-            assert pod.process is not None
-            pod.process.kill()
-    print(f"ok - {title}")
-    return True
+        mq.runs_upgrades, mq.is_over = False, True
+        mq.kill_upgrades()
+    return ""
 
 
-def main() -> int:
+@pytest.mark.parametrize("tools", [TOOLS, OLDEST_TOOLS], ids=["newest", "oldest"])
+def test_scenarios(api_server, tools):
+    """The scenarios mostly wait, so all run at the same time, each in a namespace of its own."""
     scenarios = [from_the_earlier_chart, while_pods_stay_down, as_the_repair_of_a_lost_quorum, to_a_bad_image_and_back,
-                 in_zones_twice_with_killed_jobs, within_the_disruption_budget, to_fewer_pods]
-    if int(api("GET", "version")["minor"].rstrip("+")) >= 28:
+                 in_zones_twice_with_killed_upgrades, within_the_disruption_budget, to_fewer_pods]
+    if tools == OLDEST_TOOLS:
+        allowed = re.search(r'^kubeVersion: ">=(\d+\.\d+)', (CHART / "Chart.yaml").read_text(), re.M)[1]
+        assert api_server.api("GET", "version")["gitVersion"].startswith(f"v{allowed}.")
+    else:
         scenarios.append(with_autoscaling)
     with ThreadPoolExecutor(len(scenarios)) as pool:
-        return 0 if all(list(pool.map(passes, scenarios))) else 1
-
-
-sys.exit(main())
+        failures = "".join(pool.map(lambda scenario: failure_of(api_server, scenario), scenarios))
+    if failures:
+        pytest.fail(failures, pytrace=False)
