@@ -76,7 +76,7 @@ static void password_load(struct meta_main *self, const char *path)
     mem_free(env->mem, text);
 }
 
-/* Nobody sends a signal when a mounted Secret changes. */
+/* Kubernetes sends no signal when a mounted Secret changes. */
 static void on_password_timer(struct env_timer *timer)
 {
     struct meta_main *self = CONTAINER_OF(timer, struct meta_main, password_timer);

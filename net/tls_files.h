@@ -21,7 +21,7 @@ struct tls_files *tls_files_create(
  * name is static. */
 void tls_files_add(
     struct tls_files *files, const char *name, struct tls_context *context, bool has_ca);
-/* The same for a pair in another `directory` (borrowed). Somebody else manages that one, as the
+/* The same for a pair in another `directory` (borrowed). Another program owns that one, as the
  * kubelet does a mounted Secret, so the key's permissions stay as they are. */
 void tls_files_add_from(
     struct tls_files *files, const char *directory, const char *name, struct tls_context *context);

@@ -306,7 +306,7 @@ const char *storage_pods_look(struct provisioner *self)
         status = pod_delete(self, &step);
         break;
     }
-    /* After 409, somebody else was faster. A pod may be missing meanwhile, so look again now. */
+    /* 409 means a concurrent change. A pod may be missing meanwhile, so look again now. */
     self->is_changed |= api_is_done(status) || status == 409;
     return api_is_done(status) || status == 409 || status == 404 ? NULL : self->api.why;
 }

@@ -1,4 +1,4 @@
-/* What the finding of a lost node says while a newcomer waits for its name. */
+/* Rewrites the finding of a lost node while a newcomer waits for its name. */
 #include "meta/health/core/health_private.h"
 #include "net/proto/replacement.h"
 

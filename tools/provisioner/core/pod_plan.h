@@ -19,7 +19,7 @@ enum plan_mark {
     PLAN_MARK_DRAINED, /* its node is being drained, or was removed and can never join again */
 };
 
-/* What belongs to one ordinal. After a lost volume, two members can have the pod's name. */
+/* The state of one ordinal. After a lost volume, two members can have the pod's name. */
 struct plan_pod {
     uint32_t staying_count, draining_count; /* of those members */
     bool has_claim, is_claim_deleted;       /* Kubernetes keeps a deleted claim for its pod */
