@@ -78,7 +78,8 @@ class Installation:
         self.log.touch()
         control.create_namespace(namespace)
         threading.Thread(target=self.watch, daemon=True).start()
-        threading.Thread(target=self.act_as_kubelet, daemon=True).start()
+        self.kubelet = threading.Thread(target=self.act_as_kubelet, daemon=True)
+        self.kubelet.start()
 
     def watch(self) -> None:
         for kind, state in self.control.watch(f"{self.path}/pods"):
@@ -305,7 +306,8 @@ def failure_of(control: ControlPlane, scenario: Callable[[Installation], None]) 
     except Exception:
         return f"{scenario.__name__}: {traceback.format_exc()}{mq.violations}\n{mq.log.read_text()[-2000:]}\n"
     finally:
-        mq.runs_upgrades, mq.is_over = False, True
+        mq.is_over = True
+        mq.kubelet.join()  # It may be starting a process.
         mq.kill_upgrades()
     return ""
 
