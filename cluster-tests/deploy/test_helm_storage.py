@@ -197,8 +197,8 @@ def test_the_first_upgrade_and_a_rollback_to_the_earlier_chart_keep_the_pods(mq)
     mq.check_messages()
 
 
-@pytest.mark.parametrize("mq", [({"segment-bytes": "4MiB", "meta.forecast-interval": "1s"}, "--elastic", "--max-compute", 1, "--max-storage", 4)],
-                         indirect=True, ids=["limit"])
+@pytest.mark.parametrize("mq", [({"segment-bytes": "4MiB", "meta.forecast-interval": "1s"},
+                                 "--elastic", "--max-compute", 1, "--max-storage", 4)], indirect=True, ids=["limit"])
 def test_filling_disks_add_a_pod(mq):
     local = mq.cluster.query("dev", "status")["provisioner"]
     os.kill(local, signal.SIGSTOP)  # It would add the node itself.

@@ -24,11 +24,14 @@ static const char *judge(const char *claims_text, const char *pods_text)
 
     cr_assert_eq(json_parse(bytes_from_text(claims_text), &claims, error), STATUS_OK);
     cr_assert_eq(json_parse(bytes_from_text(pods_text), &pods, error), STATUS_OK);
-    for (size_t i = 0; i < json_count(claims); i++)
-        letters[i] = !claim_marks_read(claims, pods, i, &claim) ? '-'
-                     : claim.is_ready                           ? 'r'
-                     : claim.is_new                             ? 'n'
-                                                                : 'o';
+    for (size_t i = 0; i < json_count(claims); i++) {
+        if (!claim_marks_read(claims, pods, i, &claim))
+            letters[i] = '-';
+        else if (claim.is_ready)
+            letters[i] = 'r';
+        else
+            letters[i] = (char)(claim.is_new ? 'n' : 'o');
+    }
     letters[json_count(claims)] = 0;
     json_release(claims);
     json_release(pods);
