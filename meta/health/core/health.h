@@ -118,6 +118,7 @@ struct health_node {
     struct ceiling_mark marks[CEILING_MARKS_MAX];
     uint32_t mark_count;
     uint32_t voter_count;
+    bool has_blocked_moves; /* the leader finds no place for some replica */
     uint32_t storage_max_count, storage_wanted_count; /* of a leader that scales storage */
     /* What the node has detected itself. The console has only this summary, while tidectl asks the
      * voters and the shards for details. */

@@ -34,8 +34,11 @@ static void judge_disks(struct health_judge *judge, const char *time)
         "At the current rate, the storage nodes will be full in %s, before retention frees enough "
         "space. Sends will then be refused.",
         time);
-    ADVISE(judge, "Add storage nodes, enlarge their disks, or shorten an instance's --retention.");
-    health_say_add(judge, META_ROLE_STORAGE);
+    if (!health_advise_storage_scaling(judge)) {
+        ADVISE(
+            judge, "Add storage nodes, enlarge their disks, or shorten an instance's --retention.");
+        health_say_add(judge, META_ROLE_STORAGE);
+    }
     advise_uploads(judge);
 }
 

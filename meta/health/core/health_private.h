@@ -48,6 +48,8 @@ void health_say_replacement(struct health_judge *judge, const struct health_node
 void health_judge_voters(struct health_judge *judge);
 void health_judge_storage(struct health_judge *judge);
 void health_judge_storage_scaling(struct health_judge *judge);
+/* Returns false, and says nothing, if the cluster will not add a storage node by itself. */
+bool health_advise_storage_scaling(struct health_judge *judge);
 void health_judge_bucket(struct health_judge *judge);
 void health_judge_zones(struct health_judge *judge);
 void health_judge_groups(struct health_judge *judge);

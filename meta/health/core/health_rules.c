@@ -89,6 +89,7 @@ void health_node_read(const struct probe *probe, struct health_node *node)
     node->detects[HEALTH_TIME_WAITS] =
         health_time_waits(gauge(probe, "tidemq_meta_clocks_apart_ms"));
     node->detects[HEALTH_SHORT] = gauge(probe, "tidemq_meta_segments_short") != 0;
+    node->has_blocked_moves = gauge(probe, "tidemq_meta_segments_blocked") != 0;
     node->detects[HEALTH_SHARD_CLOSED] = gauge(probe, "tidemq_compute_shards_closed_count") != 0;
     node->detects[HEALTH_SHARD_STALLED] = gauge(probe, "tidemq_compute_shards_stalled_count") != 0;
     node->detects[HEALTH_EXPIRING] =

@@ -211,6 +211,16 @@ static bool has_taker(const struct health_facts *facts, const struct meta_segmen
     return false;
 }
 
+/* Only the leader knows the sizes of segments and the free space. */
+static bool lacks_space(const struct health_facts *facts)
+{
+    for (uint32_t i = 0; i < facts->node_count; i++) {
+        if (facts->nodes[i].has_blocked_moves)
+            return true;
+    }
+    return false;
+}
+
 static void shortage_add(
     const struct health_facts *facts, const struct meta_segment *segment, struct repair_need *out)
 {
@@ -240,7 +250,8 @@ static void shortage_add(
     out->short_count += there_count < segment->replica_count;
     out->copying_count += there_count < segment->replica_count && is_copied;
     bool is_blocked = must_move && !is_copied &&
-                      (facts->cluster.format < META_ZONE_FORMAT || !has_taker(facts, segment));
+                      (facts->cluster.format < META_ZONE_FORMAT || !has_taker(facts, segment) ||
+                          (there_count == segment->replica_count && lacks_space(facts)));
     out->blocked_count += is_blocked;
     if (there_count < segment->replica_count)
         name_shard(facts, segment->id.shard, &out->short_shards);

@@ -31,15 +31,36 @@ static void judge_waiting(struct health_judge *judge)
     COMMAND(judge, "tidectl storage list");
 }
 
+/* Returns NULL if scaling is off, or if the leader has not answered. */
+static const struct health_node *scaling_leader(const struct health_facts *facts)
+{
+    for (uint32_t i = 0; i < facts->node_count; i++) {
+        if (facts->nodes[i].storage_max_count != 0)
+            return &facts->nodes[i];
+    }
+    return NULL;
+}
+
+bool health_advise_storage_scaling(struct health_judge *judge)
+{
+    const struct health_node *leader = scaling_leader(judge->facts);
+
+    if (leader == NULL || judge->census.member_count >= leader->storage_max_count)
+        return false;
+    ADVISE(judge,
+        "Once half of the space is used, the cluster adds storage nodes by itself, up to %u. To "
+        "avoid that, enlarge the disks, or shorten an instance's --retention.",
+        leader->storage_max_count);
+    COMMAND(judge, "tidectl storage list");
+    return true;
+}
+
 void health_judge_storage_scaling(struct health_judge *judge)
 {
-    const struct health_facts *facts = judge->facts;
-    const struct health_node *leader = facts->nodes;
+    const struct health_node *leader = scaling_leader(judge->facts);
 
-    while (leader < facts->nodes + facts->node_count && leader->storage_max_count == 0)
-        leader++;
-    if (leader == facts->nodes + facts->node_count)
-        return; /* Scaling is off, or the leader has not answered. */
+    if (leader == NULL)
+        return;
     if (leader->detects[HEALTH_STORAGE_AT_LIMIT])
         judge_limit(judge, leader);
     if (leader->detects[HEALTH_STORAGE_LATE])

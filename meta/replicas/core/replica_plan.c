@@ -6,6 +6,7 @@
 
 #define SLACK_PARTS 10u
 #define FREE_PARTS  4u /* a move that can wait leaves its destination a fifth free */
+#define DRAIN_PARTS 9u /* a drain leaves it a tenth, so that sends go on */
 
 static const struct replica_node removed = { .state = REPLICA_REMOVED };
 
@@ -102,10 +103,15 @@ static bool fits(const struct set *set, uint8_t place, const struct replica_node
     if (!takes(node) || meta_segment_place(set->segment, node->uuid) >= 0 ||
         node->free_bytes < needed_bytes)
         return false;
-    if (reason < REPLICA_ZONE)
+    /* A repair is worth the last byte. A successor may get as full as the node that it replaces. */
+    if (reason < REPLICA_DRAIN ||
+        (reason == REPLICA_DRAIN && uuid_equal(from->successor, node->uuid)))
         return true;
-    if (node->free_bytes - needed_bytes < (node->used_bytes + set->size_bytes) / FREE_PARTS)
+    uint32_t parts = reason == REPLICA_DRAIN ? DRAIN_PARTS : FREE_PARTS;
+    if (node->free_bytes - needed_bytes < (node->used_bytes + set->size_bytes) / parts)
         return false;
+    if (reason == REPLICA_DRAIN)
+        return true;
     uint32_t before = zone_count(set, place, from->zone),
              after = zone_count(set, place, node->zone);
     if (reason == REPLICA_ZONE)

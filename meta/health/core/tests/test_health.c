@@ -314,6 +314,9 @@ static struct health_loss loss;
         "$ tidectl instance list")                                                                 \
     X(disks_filling, foresee(FORECAST_DISKS, 0), "storage.filling",                                \
         "$ tidectl token create --role storage")                                                   \
+    X(disks_filling_while_storage_scales,                                                          \
+        (foresee(FORECAST_DISKS, 0), nodes[0].storage_max_count = 9), "storage.filling",           \
+        "$ tidectl storage list")                                                                  \
     X(storage_at_limit, stop_scaling("tidemq_meta_storage_limited"), "storage.at_limit",           \
         "$ tidectl storage list")                                                                  \
     X(storage_late, stop_scaling("tidemq_meta_storage_late"), "storage.not_started",               \
@@ -379,6 +382,10 @@ static struct health_loss loss;
         "$ tidectl storage scrub s2")                                                              \
     X(drained, nodes[S3].row.mark = META_MARK_DRAIN, "storage.too_few segments.repair_blocked",    \
         "$ tidectl token create --role storage")                                                   \
+    X(drain_lacks_space,                                                                           \
+        (facts.node_count++, nodes[S3].row.mark = META_MARK_DRAIN,                                 \
+            nodes[0].has_blocked_moves = true),                                                    \
+        "segments.repair_blocked", "$ tidectl token create --role storage")                        \
     X(never_enough, shop.replicas = 4, "storage.no_quorum storage.too_few",                        \
         "$ tidectl token create --role storage")                                                   \
     X(once_enough, (shop.replicas = 4, facts.removed_storage_count = 1), "storage.too_few",        \

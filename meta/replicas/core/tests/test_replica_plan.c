@@ -90,6 +90,22 @@ Test(replica_plan, a_destination_serves_stays_and_has_space)
     cr_assert_eq(verdict(), REPLICA_NO_PLACE);
 }
 
+Test(replica_plan, a_drain_leaves_a_tenth_free_except_on_the_successor)
+{
+    make("abcd");
+    nodes[0].is_drained = true;
+    nodes[3].used_bytes = 8 * SIZE;
+    nodes[3].free_bytes = 2 * SIZE;
+    moves(0, 3, REPLICA_DRAIN);
+    nodes[3].free_bytes--;
+    cr_assert_eq(verdict(), REPLICA_NO_PLACE);
+    nodes[0].successor = uuid_of(3);
+    moves(0, 3, REPLICA_DRAIN);
+    nodes[0].successor = (struct uuid){ 0 };
+    nodes[0].state = REPLICA_AWAY;
+    moves(0, 3, REPLICA_REPAIR);
+}
+
 Test(replica_plan, zones_go_before_the_successor_and_that_before_the_emptiest)
 {
     make("abcaab");
