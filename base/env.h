@@ -168,6 +168,7 @@ struct env_ops {
     void (*stream_write)(struct env_stream *stream, struct env_req *req, const struct bytes *slices,
         unsigned slice_count);
     void (*stream_shutdown)(struct env_stream *stream);
+    void (*stream_abort)(struct env_stream *stream);
     void (*stream_close)(struct env_stream *stream, struct env_req *req);
 
     void (*work)(struct env *env, struct env_req *req, env_work_fn run, void *argument);
@@ -461,6 +462,12 @@ static inline void env_stream_write(struct env *env, struct env_stream *stream, 
 static inline void env_stream_shutdown(struct env *env, struct env_stream *stream)
 {
     env->ops->stream_shutdown(stream);
+}
+
+/* Makes the close that follows send a reset, so that the peer reads DISCONNECTED instead of END. */
+static inline void env_stream_abort(struct env *env, struct env_stream *stream)
+{
+    env->ops->stream_abort(stream);
 }
 
 /* Writes in flight complete first (CANCELLED unless they were done); then cb, and the handle is

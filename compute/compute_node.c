@@ -424,6 +424,14 @@ static void compute_on_drained(void *context)
     compute_node_stop((struct compute_node *)context);
 }
 
+static void compute_on_lingering(uint64_t since_ns, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    if (node->port != NULL)
+        port_release_clients(node->port, since_ns);
+}
+
 static void compute_on_left(void *context)
 {
     compute_node_stop_for((struct compute_node *)context, STATUS_OK, "");
@@ -879,6 +887,7 @@ static void compute_make_membership(struct compute_node *node)
         .on_registered = compute_on_registered,
         .on_refused = compute_on_refused,
         .on_drained = compute_on_drained,
+        .on_lingering = compute_on_lingering,
         .on_left = compute_on_left,
         .measure = compute_measure,
         .context = node };

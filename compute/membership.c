@@ -398,11 +398,16 @@ static bool somebody_stays(const struct membership *membership)
            NULL;
 }
 
+static uint64_t linger_since_ns(const struct membership *membership)
+{
+    return membership->surplus_ns != 0 ? membership->surplus_ns : membership->left_ns;
+}
+
 static bool linger_is_over(const struct membership *membership)
 {
     const struct compute_config *config = membership->options.config;
     uint64_t now_ns = env_now_ns(membership->env);
-    uint64_t from_ns = membership->surplus_ns != 0 ? membership->surplus_ns : membership->left_ns;
+    uint64_t from_ns = linger_since_ns(membership);
     uint64_t left_ms = (now_ns - from_ns) / 1000000u;
     uint64_t used_ns = u64_max(membership->options.self->used_ns, from_ns);
 
@@ -434,6 +439,8 @@ static void leave_tick(struct env_timer *timer)
         leave_end(membership);
         return;
     }
+    if (membership->sm.now == FORWARDING)
+        membership->options.on_lingering(linger_since_ns(membership), membership->options.context);
     env_timer_after_ms(membership->env, &membership->leave_timer, LEAVE_TICK_MS, leave_tick);
 }
 
@@ -508,4 +515,6 @@ static void look_for_drain(struct membership *membership)
     membership->is_drained = drains && !is_surplus;
     if (membership->is_drained || surplus_is_over(membership))
         options->on_drained(options->context);
+    else if (membership->surplus_ns != 0)
+        options->on_lingering(membership->surplus_ns, options->context);
 }

@@ -41,6 +41,8 @@ struct membership_options {
     void (*on_refused)(enum status reason, const char *text, void *context);
     /* An operator or the autoscaler has drained the node. The callee calls membership_leave(). */
     void (*on_drained)(void *context);
+    /* Called repeatedly while the node only forwards, which it has done since `since_ns`. */
+    void (*on_lingering)(uint64_t since_ns, void *context);
     /* Called once, from the event loop. The callee releases the shards that are still here. */
     void (*on_left)(void *context);
     /* Returns how much of its limits the node uses. The autoscaler adds nodes by that. */

@@ -660,6 +660,19 @@ void conn_close(struct conn *conn, uint64_t linger_ms)
     conn_end(conn, STATUS_CANCELLED);
 }
 
+void conn_reset(struct conn *conn)
+{
+    if (conn->sm.now >= CLOSING)
+        return;
+    env_stream_abort(conn->env, conn->stream);
+    conn_end(conn, STATUS_CANCELLED);
+}
+
+bool conn_has_unread(struct conn *conn)
+{
+    return conn->sm.now < CLOSING && env_stream_has_unread(conn->env, conn->stream);
+}
+
 bool conn_is_open(const struct conn *conn)
 {
     return conn->sm.now == OPEN;

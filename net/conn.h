@@ -86,6 +86,10 @@ bool conn_puts_off(struct conn *conn, struct env_timer *timer);
  * socket answers whatever still comes with a reset, and that drops our bytes on their way. With
  * `closes_last` it only ends its own half after the flush, and lingers until the peer closes. */
 void conn_close(struct conn *conn, uint64_t linger_ms);
+/* Closes at once with a TCP reset. What has not left the machine yet is dropped. */
+void conn_reset(struct conn *conn);
+/* Returns true if the peer's bytes wait in the kernel. */
+bool conn_has_unread(struct conn *conn);
 bool conn_is_open(const struct conn *conn); /* neither closing nor handshaking */
 const struct tls_peer *conn_peer(const struct conn *conn);
 /* "h2" after ALPN chose it, else "". */

@@ -189,7 +189,7 @@ struct env_stream {
     bool is_end_told;
     bool is_held; /* by a cut */
     bool is_reading;
-    bool is_closing;
+    bool is_closing, is_aborted;
     env_read_cb on_read;
     void *context;
 

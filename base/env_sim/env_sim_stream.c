@@ -354,7 +354,8 @@ static void stream_part(struct env_stream *stream)
         return;
     peer->peer = NULL;
     stream->peer = NULL;
-    (void)piece_send(peer, stream->unread_bytes > 0 ? PIECE_RESET : PIECE_END, 0);
+    bool resets = stream->unread_bytes > 0 || stream->is_aborted;
+    (void)piece_send(peer, resets ? PIECE_RESET : PIECE_END, 0);
     unstall(peer);
 }
 
@@ -376,6 +377,11 @@ static void op_stream_shutdown(struct env_stream *stream)
     ASSERT(stream->writes == NULL);
     if (stream->peer != NULL)
         (void)piece_send(stream->peer, PIECE_END, 0);
+}
+
+static void op_stream_abort(struct env_stream *stream)
+{
+    stream->is_aborted = true;
 }
 
 static void op_stream_close(struct env_stream *stream, struct env_req *req)
@@ -707,5 +713,6 @@ void env_sim_stream_ops(struct env_ops *ops)
     ops->stream_read_stop = op_stream_read_stop;
     ops->stream_write = op_stream_write;
     ops->stream_shutdown = op_stream_shutdown;
+    ops->stream_abort = op_stream_abort;
     ops->stream_close = op_stream_close;
 }

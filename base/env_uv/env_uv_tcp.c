@@ -310,6 +310,16 @@ static void op_stream_shutdown(struct env_stream *stream)
     (void)shutdown(descriptor, SHUT_WR);
 }
 
+static void op_stream_abort(struct env_stream *stream)
+{
+    const struct linger no_wait = { .l_onoff = 1, .l_linger = 0 };
+    uv_os_fd_t descriptor = -1;
+
+    ASSERT(!stream->is_closing);
+    (void)uv_fileno((uv_handle_t *)&stream->tcp, &descriptor);
+    (void)setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &no_wait, sizeof(no_wait));
+}
+
 void env_uv_tcp_close_left(struct env_uv *uv)
 {
     while (uv->streams != NULL)
@@ -325,5 +335,6 @@ void env_uv_tcp_ops(struct env_ops *ops)
     ops->stream_peer = op_stream_peer;
     ops->stream_write = op_stream_write;
     ops->stream_shutdown = op_stream_shutdown;
+    ops->stream_abort = op_stream_abort;
     ops->stream_close = op_stream_close;
 }

@@ -30,6 +30,7 @@
 #define PORT_FIRST_MS       5000         /* for the first frame; again after a handshake */
 #define PORT_LINGER_MS      1000         /* for a refusal to leave */
 #define PORT_WRITE_BYTES    (256u << 10) /* what waits beyond it waits in its stream */
+#define PORT_RELEASE_MS_MIN 1000u
 #define PORT_USUAL          8081
 #define PORT_USUAL_FURTHER  "9876,8080,8079" /* Apache's name server and proxy; the VIP channel */
 #define PORT_NODE_STEP      100 /* between the ports of a host's nodes */
@@ -506,6 +507,16 @@ static void port_drop_unhanded(struct port *port)
         if (entry->sm.now != HANDED)
             port_drop(entry, 0);
     }
+}
+
+void port_release_clients(struct port *port, uint64_t since_ns)
+{
+    const struct compute_config *config = port->options.broker->config;
+
+    /* The balancer has time to notice, and the node is still idle before its linger-min ends. */
+    if (config->remoting_advertise[0] != 0 && !port->is_closing)
+        remoting_release(port->remoting, since_ns,
+            u64_max(config->linger_min_ms / 2, PORT_RELEASE_MS_MIN) * 1000000u);
 }
 
 void port_drop_clients(struct port *port)

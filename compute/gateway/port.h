@@ -26,6 +26,9 @@ uint32_t port_connection_count(const struct port *port);
 uint64_t port_classic_client_count(const struct port *port);
 /* See remoting_is_resolving(). */
 bool port_is_resolving(const struct port *port);
+/* For a node that began to leave at `since_ns`. Behind a stable address, its routes cannot lead
+ * classic clients away, so this closes their connections. The caller repeats the call. */
+void port_release_clients(struct port *port, uint64_t since_ns);
 /* Closes all connections of clients. New ones are closed for as long as reach_refuses_clients(). */
 void port_drop_clients(struct port *port);
 /* Stops listening, closes connections that are no session yet; `done` once, then the port is gone.

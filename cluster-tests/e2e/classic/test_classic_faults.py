@@ -1,5 +1,6 @@
 """Classic clients keep working while compute nodes die, join and leave."""
 import pytest
+from classic import wire
 from classic.case import Traffic, assert_in_order, expect_at_least_once, wait_for_shares
 from harness.wait import wait_until
 
@@ -84,6 +85,25 @@ def test_home_dies(case):
     assert not traffic.errors, f"{len(traffic.errors)} sends failed: {traffic.errors[0]}"
     survivor = cluster.address("compute-2" if home == "compute-1" else "compute-1")
     expect_at_least_once(traffic.sent, case.consumer(nameServer=survivor, settings={"PollNameServerInterval": 1000}))
+
+
+def test_leaving_node_releases_its_clients(case):
+    """A leaving node closes the connections that a balancer gave it, and that fails no send. Here they all return to it, many times."""
+    cluster = case.cluster
+    cluster.start({"remoting-advertise": f"127.0.0.1:{cluster.port_base}", "linger-min": "2s"}, "--compute", 2)
+    case.create_topic()
+    wait_for_owners(cluster, 1, 2)
+    with Traffic(case, case.producer(nameServer=cluster.address("compute-2"))) as traffic:
+        traffic.wait_for(20)
+        cluster.run("compute", "drain", "compute-1", "--yes")
+        for _ in range(4):
+            with cluster.connect() as idle:
+                idle.call(wire.ROUTE, topic=case.name)
+                with pytest.raises(ConnectionResetError):
+                    idle.socket.recv(1)
+        traffic.wait_for(20)
+    assert not traffic.errors, f"{len(traffic.errors)} sends failed: {traffic.errors[0]}"
+    assert sum(queue["maxOffset"] for queue in cluster.query("topic", "show", case.name)["owners"]) >= len(traffic.sent)
 
 
 def test_scale_out_and_in(case, is_full):

@@ -368,13 +368,31 @@ static void read_input(struct remoting_peer *peer)
         input_resize(peer, rest.size_bytes);
 }
 
+/* After an orderly close, Java 4.x lets its unanswered requests time out, and then has no time left
+ * to retry them. A reset fails them at once. It must wait until the answers have left. */
+static void reset_when_flushed(struct remoting_peer *peer)
+{
+    const uint64_t now_ns = env_turn_ns(peer->remoting->env);
+
+    if (conn_pending_bytes(peer->conn) > 0 && now_ns < peer->released_ns + LINGER_MS * NS_PER_MS) {
+        wake_by(peer, now_ns + NS_PER_MS);
+        return;
+    }
+    conn_reset(peer->conn);
+    peer_close(peer, 0);
+}
+
 /* Pauses, resumes or closes the connection, as its state demands. */
 static void peer_settle(struct remoting_peer *peer)
 {
     /* A node that stops does not wait for a client that reads slowly. */
-    if (peer->is_ending && peer->ops == NULL &&
-        (peer->output == NULL || peer->remoting->done != NULL))
-        peer_close(peer, LINGER_MS);
+    if (peer->is_ending && !peer->is_closing && peer->ops == NULL &&
+        (peer->output == NULL || peer->remoting->done != NULL)) {
+        if (peer->released_ns != 0)
+            reset_when_flushed(peer);
+        else
+            peer_close(peer, LINGER_MS);
+    }
     if (peer->is_closing)
         return;
     bool is_paused = !may_read(peer);
@@ -531,6 +549,26 @@ void remoting_peer_end(struct remoting_peer *peer)
     wake_by(peer, 0);
 }
 
+void remoting_release(struct remoting *remoting, uint64_t since_ns, uint64_t wait_ns)
+{
+    const uint64_t now_ns = env_now_ns(remoting->env);
+    struct remoting_peer *peer;
+
+    DL_FOREACH(remoting->peers, peer)
+    {
+        uint64_t due_ns = u64_max(since_ns, peer->opened_ns) + wait_ns;
+
+        /* Clients do not retry ordered or one-way sends, so a moment without requests is best. */
+        if (now_ns < due_ns || peer->is_ending || peer->is_closing || peer->buffer != NULL ||
+            (now_ns < due_ns + wait_ns &&
+                (peer->busy_bytes > 0 || peer->input_bytes > 0 || conn_has_unread(peer->conn))))
+            continue;
+        remoting->broker->metrics->remoting_released_count++;
+        peer->released_ns = now_ns;
+        remoting_peer_end(peer);
+    }
+}
+
 /* A consumer that has parked no pull at the moment still has its place in a group to lose. */
 bool remoting_drop_idle(struct remoting *remoting, const char *host, const struct tenant *tenant)
 {
@@ -634,7 +672,7 @@ void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes 
     peer->is_secure = conn_is_secure(conn);
     peer->closed = closed;
     peer->context = context;
-    peer->active_ns = env_now_ns(remoting->env);
+    peer->active_ns = peer->opened_ns = env_now_ns(remoting->env);
     conn_peer_address(conn, &address);
     peer_set_address(peer, address);
     DL_APPEND(remoting->peers, peer);

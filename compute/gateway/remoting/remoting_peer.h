@@ -101,10 +101,11 @@ struct remoting_peer {
     struct instance_id account; /* for which its buffers and trails count; 0: a stranger */
     struct remoting_peer_call *calls;
     int32_t opaque;
-    uint64_t active_ns; /* when a frame was last read */
-    uint64_t frame_ns;  /* when the incomplete frame began */
-    uint64_t wrote_ns;  /* when waiting output last made progress */
-    uint64_t gone_ns;   /* when `is_gone` was set */
+    uint64_t opened_ns, released_ns; /* see remoting_release(); 0: it is not released */
+    uint64_t active_ns;              /* when a frame was last read */
+    uint64_t frame_ns;               /* when the incomplete frame began */
+    uint64_t wrote_ns;               /* when waiting output last made progress */
+    uint64_t gone_ns;                /* when `is_gone` was set */
     bool is_reading, is_paused;
     bool is_ending; /* it reads no more, and closes behind its answers */
     struct env_timer timer;

@@ -232,3 +232,35 @@ Test(remoting_close, the_commits_and_decisions_of_a_go_client_get_no_answer)
     request.is_go = false;
     cr_expect_eq(classic_call(request), 0);
 }
+
+/* Behind a stable address, nothing else would lead a busy client away from a leaving node. */
+Test(remoting_close, a_leaving_node_resets_connections_only_behind_a_stable_address)
+{
+    const uint64_t wait_ms = 2000;
+
+    classic.r.config.linger_min_ms = 2 * wait_ms;
+    cr_assert_eq(classic_call(classic_about(105, "AK", "orders")), 0);
+    compute_fixture_run_ms(&classic.r, wait_ms);
+    port_release_clients(classic.r.node->port, 0);
+    cr_assert_eq(classic_call(classic_about(105, "AK", "orders")), 0);
+
+    (void)text_copy(classic.r.config.remoting_advertise,
+        sizeof(classic.r.config.remoting_advertise), BYTES_LITERAL("lb:1"));
+    classic_connect(&leaver, 8080, NULL);
+    write_signed(classic_about(105, "AK", "orders"));
+    cr_assert_eq(classic_hear(&leaver), 0);
+    port_release_clients(classic.r.node->port, 0);
+    compute_fixture_run_ms(&classic.r, 100);
+    cr_expect(classic.first.end.is_closed);
+    cr_expect_eq(classic.first.end.reason, STATUS_DISCONNECTED);
+    cr_expect_not(leaver.end.is_closed, "a new connection stays for half of linger-min");
+
+    stall();
+    compute_fixture_run_ms(&classic.r, wait_ms);
+    port_release_clients(classic.r.node->port, 0);
+    cr_expect_eq(classic.r.node->broker.metrics->remoting_released_count, 1, "it is busy");
+    compute_fixture_run_ms(&classic.r, wait_ms);
+    port_release_clients(classic.r.node->port, 0);
+    cr_expect_eq(classic.r.node->broker.metrics->remoting_released_count, 2);
+    classic_disconnect(&leaver);
+}
