@@ -13,6 +13,8 @@
 #define SERIAL_BLOCKS    4u
 #define LOAD_CACHE_SHARE 2u /* one load fills at most this part of the cache for loaded blocks */
 
+#define STREAM_CACHE_SHARE 3u /* one range is being read, and a slow queue may need the last one */
+
 #define HOT_LOADS_MAX  4u
 #define COLD_LOADS_MAX 2u     /* in each of the two tiers below the floor */
 #define COLD_LOAD_MS   15000u /* A slow bucket has time for a segment's index and one range. */
@@ -276,6 +278,29 @@ void shard_fetch_ahead(struct shard *shard, struct shard_waiter *waiter)
     shard_fetch_next(shard);
 }
 
+/* Readers at several places of the log get no such loads, because each would need twice the cache.
+ * Beside sends, a backlog is slowed on purpose. */
+void shard_fetch_stream(struct shard *shard, struct shard_pull *op, uint64_t position)
+{
+    struct shard_fetch *fetch = &shard->fetch;
+    const uint64_t next = fetch->range_end;
+
+    if (position < fetch->range_first || position >= next || fetch->has_ahead)
+        return;
+    const struct shard_queue *queue = shard_state_queue(&shard->core.state, op->topic, op->queue);
+    fetch->range_end = 0;
+    if (queue == NULL || queue->index.is_read_sparsely || queue->last_position < next ||
+        next >= shard->log.durable || shard_pace_is_sending(shard) ||
+        fetch->recent_bytes > raw_cache_cold_bytes_max(&shard->core.cache) / STREAM_CACHE_SHARE)
+        return;
+    load_plan_begin(&fetch->ahead, next);
+    fetch->ahead.is_dense = true;
+    load_plan_fit_gap(&shard->core, &fetch->ahead);
+    fetch->ahead_owner = reader_of(&op->head.wait);
+    fetch->has_ahead = true;
+    shard_fetch_next(shard);
+}
+
 /* ---- stalls ---------------------------------------------------------------------------------- */
 
 /* A poll has other queues and shards to ask, also while its new group gets its first offsets. */
@@ -436,7 +461,10 @@ static void on_loaded(struct log_reader *reader)
     shard_fetch_note(shard, reader);
     if (!is_failed) {
         uint64_t recent_bytes = shard->fetch.recent_bytes;
+        bool is_range = load->plan.is_dense && !reader->is_hint && load->tier == SHARD_FETCH_HOT;
 
+        shard->fetch.range_first = reader->position;
+        shard->fetch.range_end = is_range ? reader->position + reader->count : 0;
         shard->fetch.recent_bytes =
             u64_max(shard_load_cache(shard, reader), recent_bytes - recent_bytes / 16);
     } else if (is_corrupt && load_beyond(shard, load)) {

@@ -48,6 +48,7 @@ struct shard_fetch {
     bool has_ahead;
     struct shard_fetch_reader ahead_owner;
     struct load_plan ahead;
+    uint64_t range_first, range_end; /* of the last load, if that was a range from the disks */
     struct env_timer tick;
     bool is_ticking;
     bool is_giving_up; /* The operation that is being stepped has waited long enough. */
@@ -66,5 +67,8 @@ bool shard_fetch_is_skipping(const struct shard_op *op);
 void shard_fetch_next(struct shard *shard);
 /* An operation has its answer, but passed over a block. That is loaded after all other wishes. */
 void shard_fetch_ahead(struct shard *shard, struct shard_waiter *waiter);
+/* A group's pull has taken a message from that block. If the block came with the last load, the
+ * next range is loaded while the group reads this one. */
+void shard_fetch_stream(struct shard *shard, struct shard_pull *op, uint64_t position);
 /* Steps the operations that wait for no block, but only for a turn. */
 void shard_fetch_turn(struct shard *shard);

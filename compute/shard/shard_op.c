@@ -109,9 +109,12 @@ static enum status pull_decide(struct shard *shard, struct shard_pull *op)
     if (op->is_cancelled)
         return STATUS_NOT_FOUND;
     enum status status = core_read_pull(&shard->core, op->work);
-    if (status == STATUS_OK && op->head.wait.load_position != SHARD_NO_POSITION &&
-        shard_pull_has_group(op))
+    if (status != STATUS_OK || !shard_pull_has_group(op))
+        return status;
+    if (op->head.wait.load_position != SHARD_NO_POSITION)
         shard_fetch_ahead(shard, &op->head.wait);
+    else
+        shard_fetch_stream(shard, op, op->work->walk_position);
     return status;
 }
 

@@ -1,6 +1,8 @@
 /* Goal: receives come first at a shard's loads, but no other operation waits for a whole backlog.
  * Method: groups that catch up in one topic, and pulls or a search of single old messages of
  * another. */
+#include "compute/shard/core/ops/loads/core_find.h"
+#include "compute/shard/shard_private.h"
 #include "compute/shard/tests/shard_scene.h"
 #include "net/proto/ask.h"
 #include "net/proto/search.h"
@@ -14,7 +16,7 @@ static struct scene scene;
 static struct shard_receive polls[2 * POLLS];
 static bool is_told;
 
-static void begin(void)
+static void begin_with(uint32_t send_count, uint32_t topic_count)
 {
     static uint8_t body[BODY_BYTES];
 
@@ -23,13 +25,18 @@ static void begin(void)
     scene.limits = (struct shard_limits){ .segment_bytes_max = MIB(2) };
     start_node(&scene);
     until_serving(&scene);
-    for (uint32_t i = 0; i < SENDS; i++) {
+    for (uint32_t i = 0; i < send_count; i++) {
         prng_fill(&scene.prng, body, sizeof(body));
-        send_body(&scene, 7 + i % 2, 0, bytes_make(body, sizeof(body)));
+        send_body(&scene, 7 + i % topic_count, 0, bytes_make(body, sizeof(body)));
     }
     run_ms(&scene, 2000);
     shard_cache(scene.shard, 0);
     shard_cache(scene.shard, SHARD_CACHE_BYTES_DEFAULT);
+}
+
+static void begin(void)
+{
+    begin_with(SENDS, 2);
 }
 
 static void poll(struct shard_receive *op, uint64_t group, bool is_filtered);
@@ -146,5 +153,44 @@ Test(shard_fetch, a_receive_gets_most_loads_and_many_pulls_the_rest)
     cr_assert(env_sim_run_while_not(scene.world, &is_told, 60 * SECOND_NS));
     cr_expect_gt(scene.fake->read_count, 3 * PULLS, "%u loads", scene.fake->read_count);
     cr_expect_lt(scene.fake->read_count, 5 * PULLS, "%u loads", scene.fake->read_count);
+    scene_close(&scene);
+}
+
+/* Returns how many loads the pull of one message causes, also after its answer. */
+static uint32_t loads_for(enum shard_pull_mode mode, uint64_t offset)
+{
+    struct shard_pull pull = { .topic = { 7 },
+        .group = { 3 },
+        .mode = (uint8_t)mode,
+        .offset = offset,
+        .message_max = 1,
+        .head.done = on_told };
+
+    scene.fake->read_count = 0;
+    is_told = false;
+    shard_pull_submit(scene.shard, &pull);
+    cr_assert(env_sim_run_while_not(scene.world, &is_told, 60 * SECOND_NS));
+    cr_assert_eq(pull.head.status, STATUS_OK);
+    run_ms(&scene, 500);
+    return scene.fake->read_count;
+}
+
+Test(shard_fetch, a_group_in_a_dense_backlog_stays_one_range_ahead)
+{
+    uint32_t load_count = 0;
+
+    begin_with(200, 1);
+    cr_expect_eq(loads_for(SHARD_PULL_SHARED, 0), 2);
+    cr_expect_eq(loads_for(SHARD_PULL_SHARED, 1), 0);
+    for (uint64_t offset = 2; offset < 100; offset++) {
+        const struct shard_queue *queue =
+            shard_state_queue(&scene.shard->core.state, (struct topic_id){ 7 }, 0);
+
+        cr_assert_not_null(
+            shard_core_block(&scene.shard->core, core_find_from(queue, offset).position));
+        load_count += loads_for(SHARD_PULL_SHARED, offset);
+    }
+    cr_expect_leq(load_count, 100 * BODY_BYTES / KIB(256) + 2);
+    cr_expect_eq(loads_for(SHARD_PULL_LOOKUP, 170), 1);
     scene_close(&scene);
 }
