@@ -33,8 +33,8 @@
 #define PORT_RELEASE_MS_MIN 1000u
 #define PORT_USUAL          8081
 #define PORT_USUAL_FURTHER  "9876,8080,8079" /* Apache's name server and proxy; the VIP channel */
-#define PORT_NODE_STEP      100 /* between the ports of a host's nodes */
-#define PORT_VIP_DISTANCE   2   /* some classic clients connect to the broker's port less this */
+#define PORT_NODE_STEP      100              /* between the ports of a host's nodes */
+#define PORT_VIP_DISTANCE   2 /* some classic clients connect to the broker's port less this */
 #define HTTP2_PREFACE_BYTES 24
 #define HTTP2_FRAME_BYTES   9
 /* The first frame is SETTINGS, of some dozens of bytes: a longer one is not waited for. */
@@ -513,7 +513,8 @@ void port_release_clients(struct port *port, uint64_t since_ns)
 {
     const struct compute_config *config = port->options.broker->config;
 
-    /* The balancer has time to notice, and the node is still idle before its linger-min ends. */
+    /* The node is then idle when its linger-min ends. A surplus node stays in the balancer, so some
+     * clients return, and are released again. */
     if (config->remoting_advertise[0] != 0 && !port->is_closing)
         remoting_release(port->remoting, since_ns,
             u64_max(config->linger_min_ms / 2, PORT_RELEASE_MS_MIN) * 1000000u);

@@ -87,6 +87,7 @@ def test_home_dies(case):
     expect_at_least_once(traffic.sent, case.consumer(nameServer=survivor, settings={"PollNameServerInterval": 1000}))
 
 
+@pytest.mark.clients("5.5.1", slow="4.9.8")  # Only Java clients are released.
 def test_leaving_node_releases_its_clients(case):
     """A leaving node closes the connections that a balancer gave it, and that fails no send. Here they all return to it, many times."""
     cluster = case.cluster

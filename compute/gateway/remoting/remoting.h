@@ -49,7 +49,7 @@ bool remoting_evict(struct remoting *remoting, const struct tenant *tenant);
 bool remoting_drop_refused(struct remoting *remoting, const char *host);
 /* Returns a tenant with a connection from that host, or NULL. */
 const struct tenant *remoting_tenant_at(const struct remoting *remoting, const char *host);
-/* Closes the connections that have been open for `wait_ns` after `since_ns`, so that their clients
+/* Closes the Java connections that have been open for `wait_ns` after `since_ns`, so that they
  * connect again. A busy one gets that much time once more. The caller repeats the call. */
 void remoting_release(struct remoting *remoting, uint64_t since_ns, uint64_t wait_ns);
 /* Ends parked pulls, and closes each connection when its requests are answered. */

@@ -95,8 +95,10 @@ void remoting_forward_note_requester(
     struct remoting_peer *peer, const struct record_message *message)
 {
     for (uint32_t i = 0; i < message->property_count; i++) {
-        if (bytes_equal(message->properties[i].key, BYTES_LITERAL("REPLY_TO_CLIENT")))
-            peer->requester = requester_hash(message->properties[i].value);
+        if (!bytes_equal(message->properties[i].key, BYTES_LITERAL("REPLY_TO_CLIENT")))
+            continue;
+        peer->requester = requester_hash(message->properties[i].value);
+        remoting_peer_keep(peer);
     }
 }
 

@@ -455,6 +455,8 @@ static void op_run(struct remoting_op *op)
     }
     if ((op->call->flags & (REMOTING_CALL_HOLDS | REMOTING_CALL_SEND)) != 0)
         remoting_op_protect(op, is_send(op) ? TENANT_SENDING_MS : TENANT_HOLDING_MS);
+    if (is_send(op) && (op->frame.flags & REMOTING_FLAG_ONEWAY) != 0)
+        remoting_peer_keep(peer);
     if (reserve_at_node(op, size_bytes) &&
         ((op->call->flags & REMOTING_CALL_BASIC) != 0 ||
             request_has_format(&op->base, FORMAT_CLASSIC, "clients of the classic protocol")))

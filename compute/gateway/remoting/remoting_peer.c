@@ -24,6 +24,7 @@
 #define SMALL_HEAD_BYTES  2048u
 #define LINGER_MS         1000u
 #define IDLE_TO_DROP_MS   1000u
+#define NEEDED_MS         30000u
 #define SLOWED_MS         20u /* between checks for space, which any connection can make */
 
 /* A frame, or its rest, that waits for space in the connection's buffer. Its bytes follow. */
@@ -374,7 +375,9 @@ static void reset_when_flushed(struct remoting_peer *peer)
 {
     const uint64_t now_ns = env_turn_ns(peer->remoting->env);
 
-    if (conn_pending_bytes(peer->conn) > 0 && now_ns < peer->released_ns + LINGER_MS * NS_PER_MS) {
+    if (peer->reset_ns == 0)
+        peer->reset_ns = now_ns + LINGER_MS * NS_PER_MS;
+    if (conn_pending_bytes(peer->conn) > 0 && now_ns < peer->reset_ns) {
         wake_by(peer, now_ns + NS_PER_MS);
         return;
     }
@@ -388,7 +391,7 @@ static void peer_settle(struct remoting_peer *peer)
     /* A node that stops does not wait for a client that reads slowly. */
     if (peer->is_ending && !peer->is_closing && peer->ops == NULL &&
         (peer->output == NULL || peer->remoting->done != NULL)) {
-        if (peer->released_ns != 0)
+        if (peer->is_released)
             reset_when_flushed(peer);
         else
             peer_close(peer, LINGER_MS);
@@ -549,6 +552,24 @@ void remoting_peer_end(struct remoting_peer *peer)
     wake_by(peer, 0);
 }
 
+/* A reset discards the requests that are on their way. Only Java then retries them at once. Go and
+ * C++ wait for a timeout, and that of an asynchronous send can crash a Go application. Even Java
+ * retries no ordered send, so the node first looks for a pause, and then for a quiet moment. */
+static bool may_release(
+    const struct remoting_peer *peer, uint64_t now_ns, uint64_t due_ns, uint64_t step_ns)
+{
+    if (now_ns < due_ns || peer->is_ending || peer->is_closing ||
+        peer->language != REMOTING_LANGUAGE_JAVA || peer->buffer != NULL ||
+        now_ns < peer->needed_until_ns)
+        return false;
+    if (now_ns >= due_ns + 2 * step_ns)
+        return true;
+    return peer->busy_bytes == 0 && peer->input_bytes == 0 && peer->calls == NULL &&
+           (now_ns >= due_ns + step_ns ||
+               now_ns >= peer->active_ns + IDLE_TO_DROP_MS * NS_PER_MS) &&
+           !conn_has_unread(peer->conn);
+}
+
 void remoting_release(struct remoting *remoting, uint64_t since_ns, uint64_t wait_ns)
 {
     const uint64_t now_ns = env_now_ns(remoting->env);
@@ -556,17 +577,17 @@ void remoting_release(struct remoting *remoting, uint64_t since_ns, uint64_t wai
 
     DL_FOREACH(remoting->peers, peer)
     {
-        uint64_t due_ns = u64_max(since_ns, peer->opened_ns) + wait_ns;
-
-        /* Clients do not retry ordered or one-way sends, so a moment without requests is best. */
-        if (now_ns < due_ns || peer->is_ending || peer->is_closing || peer->buffer != NULL ||
-            (now_ns < due_ns + wait_ns &&
-                (peer->busy_bytes > 0 || peer->input_bytes > 0 || conn_has_unread(peer->conn))))
+        if (!may_release(peer, now_ns, u64_max(since_ns, peer->opened_ns) + wait_ns, wait_ns / 2))
             continue;
         remoting->broker->metrics->remoting_released_count++;
-        peer->released_ns = now_ns;
+        peer->is_released = true;
         remoting_peer_end(peer);
     }
+}
+
+void remoting_peer_keep(struct remoting_peer *peer)
+{
+    peer->needed_until_ns = env_turn_ns(peer->remoting->env) + NEEDED_MS * NS_PER_MS;
 }
 
 /* A consumer that has parked no pull at the moment still has its place in a group to lose. */

@@ -101,11 +101,14 @@ struct remoting_peer {
     struct instance_id account; /* for which its buffers and trails count; 0: a stranger */
     struct remoting_peer_call *calls;
     int32_t opaque;
-    uint64_t opened_ns, released_ns; /* see remoting_release(); 0: it is not released */
-    uint64_t active_ns;              /* when a frame was last read */
-    uint64_t frame_ns;               /* when the incomplete frame began */
-    uint64_t wrote_ns;               /* when waiting output last made progress */
-    uint64_t gone_ns;                /* when `is_gone` was set */
+    uint64_t opened_ns;
+    uint64_t needed_until_ns; /* see remoting_peer_keep() */
+    uint64_t reset_ns;        /* the latest time for that; 0: it still has requests */
+    bool is_released;         /* it ends with a reset: see remoting_release() */
+    uint64_t active_ns;       /* when a frame was last read */
+    uint64_t frame_ns;        /* when the incomplete frame began */
+    uint64_t wrote_ns;        /* when waiting output last made progress */
+    uint64_t gone_ns;         /* when `is_gone` was set */
     bool is_reading, is_paused;
     bool is_ending; /* it reads no more, and closes behind its answers */
     struct env_timer timer;
@@ -147,5 +150,8 @@ void remoting_peer_on_response(struct remoting_peer *peer, const struct remoting
 void remoting_peer_on_op_end(struct remoting_peer *peer);
 /* The connection has been authenticated for the first time. */
 void remoting_peer_on_admitted(struct remoting_peer *peer);
+/* The client has sent a one-way message or waits for a reply. A reset could lose either, so a
+ * leaving node does not release the connection for a while. */
+void remoting_peer_keep(struct remoting_peer *peer);
 /* Stops reading. The connection closes when its requests are answered. */
 void remoting_peer_end(struct remoting_peer *peer);

@@ -8,7 +8,8 @@
 #include "net/proto/ask.h"
 #include "net/proto/member.h"
 
-#define ONE_WAY 2
+#define ONE_WAY  2
+#define JAVA_4_9 407
 
 static struct classic_link leaver;
 static unsigned ask_counts[ASK_LOCK_RELEASE + 1];
@@ -233,34 +234,77 @@ Test(remoting_close, the_commits_and_decisions_of_a_go_client_get_no_answer)
     cr_expect_eq(classic_call(request), 0);
 }
 
+static void use_stable_address(uint64_t linger_min_ms)
+{
+    classic.r.config.linger_min_ms = linger_min_ms;
+    (void)text_copy(classic.r.config.remoting_advertise,
+        sizeof(classic.r.config.remoting_advertise), BYTES_LITERAL("lb:1"));
+}
+
+static struct classic_request from_java(int code)
+{
+    struct classic_request request = classic_about(code, "AK", "orders");
+
+    request.version = JAVA_4_9;
+    return request;
+}
+
+/* Lets the node linger for so long. Returns how many connections it has released in all. */
+static uint64_t released_after_ms(uint64_t ms)
+{
+    compute_fixture_run_ms(&classic.r, ms);
+    port_release_clients(classic.r.node->port, 0);
+    compute_fixture_run_ms(&classic.r, 100);
+    return classic.r.node->broker.metrics->remoting_released_count;
+}
+
 /* Behind a stable address, nothing else would lead a busy client away from a leaving node. */
 Test(remoting_close, a_leaving_node_resets_connections_only_behind_a_stable_address)
 {
-    const uint64_t wait_ms = 2000;
-
-    classic.r.config.linger_min_ms = 2 * wait_ms;
-    cr_assert_eq(classic_call(classic_about(105, "AK", "orders")), 0);
-    compute_fixture_run_ms(&classic.r, wait_ms);
-    port_release_clients(classic.r.node->port, 0);
-    cr_assert_eq(classic_call(classic_about(105, "AK", "orders")), 0);
-
-    (void)text_copy(classic.r.config.remoting_advertise,
-        sizeof(classic.r.config.remoting_advertise), BYTES_LITERAL("lb:1"));
+    classic.r.config.linger_min_ms = 4000;
+    cr_assert_eq(classic_call(from_java(105)), 0);
+    cr_assert_eq(released_after_ms(10000), 0);
+    use_stable_address(4000);
     classic_connect(&leaver, 8080, NULL);
-    write_signed(classic_about(105, "AK", "orders"));
+    write_signed(from_java(105));
     cr_assert_eq(classic_hear(&leaver), 0);
-    port_release_clients(classic.r.node->port, 0);
-    compute_fixture_run_ms(&classic.r, 100);
+    cr_expect_eq(released_after_ms(1500), 1, "a new connection stays for half of linger-min");
     cr_expect(classic.first.end.is_closed);
     cr_expect_eq(classic.first.end.reason, STATUS_DISCONNECTED);
-    cr_expect_not(leaver.end.is_closed, "a new connection stays for half of linger-min");
+    cr_expect_eq(released_after_ms(500), 2);
+    classic_disconnect(&leaver);
+}
 
-    stall();
-    compute_fixture_run_ms(&classic.r, wait_ms);
-    port_release_clients(classic.r.node->port, 0);
-    cr_expect_eq(classic.r.node->broker.metrics->remoting_released_count, 1, "it is busy");
-    compute_fixture_run_ms(&classic.r, wait_ms);
-    port_release_clients(classic.r.node->port, 0);
-    cr_expect_eq(classic.r.node->broker.metrics->remoting_released_count, 2);
+Test(remoting_close, a_leaving_node_waits_for_a_pause_and_then_for_a_quiet_moment)
+{
+    use_stable_address(20000);
+    classic_connect(&leaver, 8080, NULL);
+    compute_fixture_run_ms(&classic.r, 100);
+    for (unsigned i = 0; i < 28; i++) { /* 14 s */
+        write_signed(from_java(105));
+        cr_assert_eq(classic_hear(&leaver), 0);
+        cr_assert_eq(released_after_ms(400), 0, "after %u requests", i);
+    }
+    write_signed(from_java(105));
+    compute_fixture_run_ms(&classic.r, 900);
+    write_signed(from_java(105));
+    cr_expect_eq(released_after_ms(100), 1);
+    classic_disconnect(&leaver);
+}
+
+Test(remoting_close, a_leaving_node_keeps_clients_that_would_not_retry)
+{
+    struct classic_request request = classic_about(105, "AK", "orders");
+
+    use_stable_address(0);
+    request.is_go = true;
+    cr_assert_eq(classic_call(request), 0);
+    classic_connect(&leaver, 8080, NULL);
+    request = from_java(10);
+    request.flag = ONE_WAY;
+    write_signed(request);
+    cr_expect_eq(released_after_ms(20000), 0);
+    cr_expect_eq(released_after_ms(20000), 1, "the one-way send was long ago");
+    cr_expect(leaver.end.is_closed);
     classic_disconnect(&leaver);
 }
