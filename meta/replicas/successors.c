@@ -68,7 +68,7 @@ enum status successors_note(struct successors *successors, struct store *store,
 
 /* A visitor of segments may not read the store, so the states are gathered first. */
 struct states {
-    uint32_t count;
+    uint32_t count, storage_count;
     struct {
         struct uuid node;
         uint8_t state;
@@ -82,6 +82,8 @@ static bool state_visit(void *context, const struct meta_row *row)
     if (row->node.role != META_ROLE_COMPUTE && row->node.state != META_NODE_REMOVED) {
         states->all[states->count].node = row->node.uuid;
         states->all[states->count++].state = row->node.state;
+        states->storage_count +=
+            row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_LOST;
     }
     return states->count < ARRAY_COUNT(states->all);
 }
@@ -120,6 +122,7 @@ static MUST_USE enum status judge(struct successors *successors, struct store *s
         rule.nodes[i] = (struct replacement_answer){ .role = successors->all[i].role,
             .node = successors->all[i].node };
     TRY(store_all(store, META_TABLE_NODE, state_visit, &states));
+    rule.storage_count = states.storage_count;
     TRY(store_all(store, META_TABLE_SEGMENT, segment_visit, &rule));
     replacement_rule_end(&rule);
     rule.context = NULL;

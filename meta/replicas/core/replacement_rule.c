@@ -18,8 +18,8 @@ void replacement_rule_add(struct replacement_rule *rule, const struct meta_segme
         there_count += state != META_NODE_LOST && state != META_NODE_REMOVED;
         names_removed |= state == META_NODE_REMOVED;
     }
-    /* A segment without any replica is never repaired, so nothing waits for it. */
-    rule->is_repairing |= names_removed && there_count > 0;
+    /* Nothing waits for a repair without a source. One without a destination needs the newcomer. */
+    rule->is_repairing |= names_removed && there_count > 0 && there_count < rule->storage_count;
     /* One of three replicas may lack confirmed blocks. Half of them meet every majority. */
     if (2 * there_count >= segment->replica_count ||
         (there_count > 0 && BUG(rule, replaced_without_quorum)))

@@ -14,6 +14,7 @@ struct replacement_rule {
     const char *bug;                                       /* in: see base/bug.h */
     struct replacement_answer nodes[REPLACEMENT_RULE_MAX]; /* in; their `state` is out */
     uint32_t count;
+    uint32_t storage_count; /* in: storage nodes that are neither lost nor removed */
 
     /* private */
     bool is_repairing;

@@ -11,7 +11,7 @@
 
 static uint8_t states[NODES_MAX];
 static struct meta_segment segments[SEGMENTS_MAX];
-static uint32_t segment_count;
+static uint32_t segment_count, node_count;
 
 static struct uuid node_of(uint32_t number)
 {
@@ -27,6 +27,7 @@ static uint8_t state_of(UNUSED void *context, struct uuid node)
 static void set_states(const char *letters)
 {
     segment_count = 0;
+    node_count = (uint32_t)strlen(letters);
     for (size_t i = 0; letters[i] != 0; i++)
         states[i] = letters[i] == 'a'   ? META_NODE_ACTIVE
                     : letters[i] == 'l' ? META_NODE_LOST
@@ -48,6 +49,8 @@ static const char *judge(const char *digits)
     static char letters[REPLACEMENT_RULE_MAX + 1];
     struct replacement_rule rule = { .state_of = state_of };
 
+    for (uint32_t i = 0; i < node_count; i++)
+        rule.storage_count += states[i] == META_NODE_ACTIVE;
     for (; *digits != 0; digits++)
         rule.nodes[rule.count++].node = node_of((uint32_t)(*digits - '0'));
     for (uint32_t i = 0; i < segment_count; i++)
@@ -93,6 +96,17 @@ Test(replacement_rule, the_next_node_waits_for_the_join_and_the_repair)
     cr_expect_str_eq(judge("0"), "s");
     add_segment("3");
     cr_expect_str_eq(judge("0"), "s", "a segment without any replica is never repaired");
+}
+
+Test(replacement_rule, a_successor_that_is_lost_during_its_repair_is_replaced_too)
+{
+    set_states("aral");
+    add_segment("012");
+    add_segment("032");
+    cr_expect_str_eq(judge("3"), "s");
+    set_states("arala");
+    add_segment("012");
+    cr_expect_str_eq(judge("3"), "q", "another node can take the replica first");
 }
 
 Test(replacement_rule, no_removal_leaves_a_segment_with_fewer_than_two_of_three_replicas)
