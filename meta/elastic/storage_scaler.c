@@ -12,7 +12,8 @@ static bool node_visit(void *context, const struct meta_row *row)
 {
     struct reading *reading = (struct reading *)context;
     const struct meta_node *member = &row->node;
-    struct storage_growth_node node = { .is_leaving = meta_node_is_leaving(member) };
+    struct storage_growth_node node = { .is_leaving = meta_node_is_leaving(member),
+        .is_refusing = member->state == META_NODE_DRAINING };
 
     if (member->role != META_ROLE_STORAGE || member->state == META_NODE_REMOVED)
         return true;

@@ -27,22 +27,24 @@ void storage_growth_add_node(
     if (node->is_leaving)
         return; /* Its blocks need space on the others. */
     facts->free_bytes += free_bytes;
-    if (is_used(used_bytes, free_bytes, STORAGE_GROWTH_TIGHT_PERCENT))
-        facts->tight_count++;
-    else
-        facts->roomy_count++;
+    bool is_tight = is_used(used_bytes, free_bytes, STORAGE_GROWTH_TIGHT_PERCENT);
+    facts->tight_count += is_tight;
+    facts->refusing_count += node->is_refusing;
+    facts->roomy_count += !is_tight && !node->is_refusing;
 }
 
 /* The sum of all space shows a new node at once. The forecast and the old nodes need longer. */
 static enum storage_growth_need need_of(
-    const struct storage_growth_facts *facts, uint64_t intervals)
+    const struct storage_growth_facts *facts, uint64_t intervals, uint64_t refused_intervals)
 {
     if (intervals >= STORAGE_GROWTH_FULL_INTERVALS &&
         is_used(facts->used_bytes, facts->free_bytes, STORAGE_GROWTH_FULL_PERCENT))
         return STORAGE_GROWTH_NEARLY_FULL;
     if (intervals < STORAGE_GROWTH_SETTLE_INTERVALS)
         return STORAGE_GROWTH_ENOUGH;
-    if (facts->tight_count > 0 && facts->roomy_count < REPLICAS_MAX)
+    /* A node also refuses while its disk is slow for a moment, so that has to last. */
+    if ((facts->tight_count > 0 && facts->roomy_count < REPLICAS_MAX) ||
+        refused_intervals >= STORAGE_GROWTH_FULL_INTERVALS)
         return STORAGE_GROWTH_CROWDED;
     if (facts->will_fill &&
         is_used(facts->used_bytes, facts->free_bytes, STORAGE_GROWTH_FORECAST_PERCENT))
@@ -90,7 +92,11 @@ bool storage_growth_look(struct storage_growth *plan, const struct storage_growt
     /* An operator who drains a node must not have to compete with a request. */
     if (facts->member_count >= plan->wanted_count || facts->leaving_count > 0)
         plan->wanted_count = 0;
-    plan->need = need_of(facts, (now_ms - plan->changed_ms) / rules->interval_ms);
+    if (facts->refusing_count == 0 || facts->roomy_count >= REPLICAS_MAX ||
+        plan->placeable_ms < plan->changed_ms)
+        plan->placeable_ms = now_ms;
+    plan->need = need_of(facts, (now_ms - plan->changed_ms) / rules->interval_ms,
+        (now_ms - plan->placeable_ms) / rules->interval_ms);
     plan->stop = stop_of(plan, rules, facts, now_ms);
     if (plan->wanted_count != 0 || plan->need == STORAGE_GROWTH_ENOUGH ||
         plan->stop != STORAGE_GROWTH_FREE)

@@ -44,13 +44,14 @@ struct storage_growth_rules {
 struct storage_growth_node {
     bool is_there; /* It runs, and has reported its space. */
     bool is_leaving;
+    bool is_refusing; /* It wants no new segments, whatever its sizes say. */
     uint64_t used_bytes, free_bytes;
 };
 
 struct storage_growth_facts {
     bool will_fill; /* in: The forecast has an alarm for the disks. */
     /* Sums of storage_growth_add_node(), which are zero at first. */
-    uint32_t member_count, away_count, leaving_count, tight_count, roomy_count;
+    uint32_t member_count, away_count, leaving_count, tight_count, refusing_count, roomy_count;
     uint64_t used_bytes, free_bytes;
 };
 
@@ -63,6 +64,7 @@ struct storage_growth {
     /* private */
     uint32_t member_count;
     uint64_t changed_ms, requested_ms;
+    uint64_t placeable_ms; /* when refusing nodes last left enough others */
 };
 
 void storage_growth_add_node(

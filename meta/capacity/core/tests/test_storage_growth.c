@@ -70,6 +70,22 @@ Test(storage_growth, the_forecast_counts_only_while_the_disks_are_half_used)
     cr_assert_eq(plan.wanted_count, 0);
 }
 
+Test(storage_growth, nodes_that_keep_refusing_count_as_full_whatever_their_sizes)
+{
+    begin(9, 1, 4, 30);
+    nodes[0].is_refusing = true;
+    cr_assert_eq(run(NEVER), NEVER, "three others have space");
+    for (unsigned i = 0; i < 10; i++) {
+        nodes[1].is_refusing = i % 2 == 0;
+        cr_assert_eq(run(STORAGE_GROWTH_FULL_INTERVALS - 1), STORAGE_GROWTH_FULL_INTERVALS - 1);
+    }
+    nodes[1].is_refusing = true;
+    cr_assert_lt(run(NEVER), STORAGE_GROWTH_FULL_INTERVALS);
+    cr_assert(plan.wanted_count == 5 && plan.need == STORAGE_GROWTH_CROWDED);
+    add(1, 0);
+    cr_assert_eq(run(NEVER), NEVER);
+}
+
 Test(storage_growth, a_step_follows_the_zones_and_ends_at_the_limit)
 {
     static const struct {
