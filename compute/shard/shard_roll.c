@@ -14,6 +14,7 @@
 #define RETENTION_PARTS_MAX 32u      /* of one above 32 days: a segment lasts a day or more */
 #define RENEW_MS            1000u /* between two rolls that let a replica count again; it doubles */
 #define RENEW_DOUBLINGS     12u   /* 68 minutes */
+#define FULL_MS             3000u /* Sends fail while replicas are full, so that wait is short. */
 #define SETTLE_MS           1000u /* such a roll waits so long for the blocks that were sent */
 
 #define GROWTH_SEGMENTS  64u /* The size of new segments doubles with every so many in the log. */
@@ -221,7 +222,7 @@ static uint32_t unwanted_replicas(const struct shard *shard)
     for (uint8_t i = 0; i < log->tail.replica_count && log->is_full; i++) {
         uint64_t since_ns = log->replicas[i].full_ns;
 
-        if (since_ns != 0 && now_ns - since_ns >= trouble_ns(shard))
+        if (since_ns != 0 && now_ns - since_ns >= u64_min(trouble_ns(shard), FULL_MS * 1000000ull))
             full |= 1u << i;
     }
     uint32_t late = late_replicas(shard, full != 0 ? 0 : trouble_ns(shard));

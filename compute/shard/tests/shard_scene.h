@@ -70,9 +70,9 @@ static inline void on_deposed(struct shard *shard, enum status reason, void *con
 static inline bool replace(
     const struct meta_segment *segment, uint32_t leave, struct uuid *out, void *context)
 {
-    cr_assert_eq(segment->replica_count, 3);
     struct scene *scene = (struct scene *)context;
 
+    cr_assert_eq(segment->replica_count, scene->fake->replica_count);
     cr_assert_neq(leave, 0);
     memcpy(out, segment->replicas, sizeof(segment->replicas));
     if (scene->has_spare && scene->left == 0)

@@ -241,7 +241,8 @@ Test(shard_roll, a_replica_that_dies_again_and_again)
     cr_expect_geq(scene.fake->segment_count, 10);
     cr_expect_leq(scene.fake->segment_count, 40, "%u", scene.fake->segment_count);
     run_ms(&scene, 3600000);
-    cr_expect_eq(scene.shard->roll.segment_lives, scene.lives, "what it marked is sealed in the end");
+    cr_expect_eq(
+        scene.shard->roll.segment_lives, scene.lives, "what it marked is sealed in the end");
     cr_expect_eq(env_sim_log_errors(scene.world), 0);
     scene_close(&scene);
 }
@@ -350,6 +351,22 @@ Test(shard_roll, who_is_lost_is_replaced_before_who_is_full)
     send_many(&scene, 1);
     run_ms(&scene, 4000);
     cr_expect_eq(scene.left, 2, "%u", scene.left);
+    scene_close(&scene);
+}
+
+Test(shard_roll, sends_fail_only_for_seconds_while_other_nodes_have_space)
+{
+    struct scene scene;
+
+    scene_open(&scene, 957, 3);
+    start_node(&scene);
+    until_serving(&scene);
+    send_many(&scene, 1);
+    uint32_t rolls = scene.fake->roll_count;
+    scene.has_spare = scene.fake->is_nearly_full = true;
+    send_many(&scene, 1); /* its answer says so */
+    run_ms(&scene, 8000);
+    cr_expect_gt(scene.fake->roll_count, rolls);
     scene_close(&scene);
 }
 
