@@ -90,6 +90,9 @@ def test_lint(values):
     ({"meta.settings.oidc-audience": "other"}, "needs all of"),
     ({"external.enabled": True}, "needs external.host"),
     ({**EXTERNAL, "external.type": "NodePort"}, "needs external.nodePort"),
+    ({"compute.maxReplicas": 8}, "set autoscaling.maxReplicas"),
+    ({"meta.settings.max-storage": 6}, "set storage.maxReplicas"),
+    ({"compute.remotingAdvertise": "mq:abc"}, "must be host:port"),
     ({"podLabels.role": "queue"}, "sets the label role"),
     ({"meta.extraVolumes": [{"name": "data"}]}, "uses the name data"),
     ({"compute.extraVolumeMounts": [{"name": "more", "mountPath": "/more"}]}, "is not in compute.extraVolumes"),
@@ -171,6 +174,21 @@ def test_all_values_together(api_server):
     rules = [rule for name, item in objects.items() if name.startswith("NetworkPolicy") for rule in item["spec"]["ingress"]]
     assert {port["port"] for rule in rules if "from" not in rule for port in rule["ports"]} == {8081, 9703}
     assert not [rule for rule in rules if {"port": 9700, "protocol": "TCP"} in rule.get("ports", [])]
+
+
+def test_other_volumes_need_a_new_statefulset(api_server):
+    def upgrade(values):
+        return api_server.attempt("helm", "upgrade", "--install", "mq", CHART, "--namespace", NAMESPACE, *flags_of(values))
+
+    api_server.create_namespace(NAMESPACE)
+    assert upgrade({}).returncode == 0
+    other = {"meta.volume.storageClass": "fast", "meta.volume.size": "16Gi"}
+    assert "storageClass cannot change while the StatefulSet mq-meta exists" in upgrade(other).stderr
+    api_server.kubectl("delete", "statefulset", "mq-meta", "--cascade=orphan", "--namespace", NAMESPACE)
+    done = upgrade(other)
+    assert done.returncode == 0, done.stderr
+    claim = api_server.api("GET", f"apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/mq-meta")["spec"]["volumeClaimTemplates"][0]["spec"]
+    assert (claim["storageClassName"], claim["resources"]["requests"]["storage"]) == ("fast", "16Gi")
 
 
 def test_reused_values_of_the_earlier_chart(api_server):

@@ -41,8 +41,9 @@ static bool expand(struct provisioner *self, const struct release_set *set,
             "The claim %s cannot grow to %s: %s. Its storage class needs allowVolumeExpansion. "
             "Otherwise set volume.size back, and %s",
             name, size, why,
-            set->is_storage ? "raise storage.replicas for more space."
-                            : "see the manual for how to move to larger volumes.");
+            set->is_storage
+                ? "raise storage.replicas for more space."
+                : "replace the volumes one at a time: see docs/operating/kubernetes.md.");
     }
     return api_is_done(status) || status == 409;
 }

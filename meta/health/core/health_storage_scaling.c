@@ -17,8 +17,10 @@ static void judge_late(struct health_judge *judge, const struct health_node *lea
         "The number of storage nodes should be %u, but is %u. The missing nodes have not joined "
         "in time.",
         leader->storage_wanted_count, judge->census.member_count);
-    ADVISE(judge, "Read the logs of the provisioner and of the new nodes. On Kubernetes, look for "
-                  "pending pods and claims. Without a provisioner, add the nodes yourself.");
+    ADVISE(judge,
+        "Read the logs of the provisioner and of the new nodes. On Kubernetes, look for "
+        "pending pods and claims, which also block evictions. A lower "
+        "storage.maxReplicas withdraws them. Without a provisioner, add the nodes yourself.");
     health_say_add(judge, META_ROLE_STORAGE);
 }
 

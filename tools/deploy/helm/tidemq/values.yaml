@@ -51,6 +51,7 @@ meta:
 storage:
   replicas: 3
   # Storage pods are added up to this number when the disks are forecast to fill. 0: none are added.
+  # Each needs a machine of its own. Applying `helm template` restarts the added pods: see docs/operating/kubernetes.md.
   maxReplicas: 0
   minReadySeconds: 35
   volume: {size: 100Gi, initialSize: "", storageClass: ""}

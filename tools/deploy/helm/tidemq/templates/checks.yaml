@@ -49,6 +49,16 @@
 {{- if and $within (lt $within 60000) }}{{ fail "bucket.uploadWithin must be at least 1m, or 0s for no limit" }}{{ end }}
 {{- if and (or $bucket.privateCa $identity.privateCa) (not $bucket.secret) }}{{ fail "privateCa needs bucket.secret, with the key ca.pem" }}{{ end }}
 
+{{- if or .Values.meta.maxReplicas .Values.compute.maxReplicas }}
+{{- fail "only storage has maxReplicas: for compute pods, set autoscaling.maxReplicas" }}
+{{- end }}
+{{- if get (.Values.meta.settings | default dict) "max-storage" }}
+{{- fail "meta.settings.max-storage would add no pods: set storage.maxReplicas" }}
+{{- end }}
+{{- if not (regexMatch `^([^:]*|.*:[0-9]+|\[.*\])$` (.Values.compute.remotingAdvertise | default "")) }}
+{{- fail "compute.remotingAdvertise must be host:port" }}
+{{- end }}
+
 {{- if .Values.autoscaling.enabled }}
 {{- if gt (int .Values.compute.replicas) (int .Values.autoscaling.maxReplicas) }}
 {{- fail "autoscaling.maxReplicas must be at least compute.replicas, which is the minimum" }}

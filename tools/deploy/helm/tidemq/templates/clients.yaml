@@ -38,4 +38,10 @@ spec:
       {{- with $external.nodePort }}
       nodePort: {{ int . }}
       {{- end }}
+    {{- if ne ($external.type | default "LoadBalancer") "NodePort" }}
+    - name: vip # Old Java clients connect two below the broker's port.
+      port: {{ sub ($external.port | default 8081 | int) 2 }}
+      targetPort: 8079
+      appProtocol: tcp
+    {{- end }}
 {{- end }}

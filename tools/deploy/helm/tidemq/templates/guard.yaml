@@ -20,6 +20,12 @@
 {{- if not (and $bytes (include "tidemq.bytes" $initial | int64)) }}
 {{- fail (printf "%s.volume.size and initialSize must be sizes such as 100Gi" $set.role) }}
 {{- end }}
+{{- $class := (index $.Values $set.role).volume.storageClass | default "" }}
+{{- range include "tidemq.liveSet" (list $ $set) | fromJson | dig "spec" "volumeClaimTemplates" list }}
+{{- if ne $class (.spec.storageClassName | default "") }}
+{{- fail (printf "%s.volume.storageClass cannot change while the StatefulSet %s exists: see \"Add or remove nodes\" in docs/operating/kubernetes.md" $set.role $set.name) }}
+{{- end }}
+{{- end }}
 {{- $present := list $initial }}
 {{- $last := include "tidemq.liveSet" (list $ $set) | fromJson | dig "metadata" "annotations" "tidemq/volume-size" $size }}
 {{- if lt $bytes (include "tidemq.bytes" $last | int64) }}
