@@ -74,7 +74,7 @@ static inline void arena_prefetch(const struct arena *arena, size_t size_bytes)
 /* Aligned for any type, or NULL above the limit. Not zeroed: for what is written whole. */
 static inline MUST_USE void *arena_space(struct arena *arena, size_t size_bytes)
 {
-    size_t taken_bytes = ((size_bytes - 1) | (_Alignof(max_align_t) - 1)) + 1;
+    size_t taken_bytes = ((size_bytes - 1) | (alignof(max_align_t) - 1)) + 1;
 
     /* A size of 0 is none here, and an absurd one is refused there. */
     if (taken_bytes - 1 >= arena->left_bytes || arena->used_bytes + size_bytes > arena->limit_bytes)

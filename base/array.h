@@ -9,19 +9,19 @@
     do {                                                                                           \
         if ((count) == (capacity)) {                                                               \
             (capacity) = u32_max(first, 2 * (capacity));                                           \
-            (items) = (__typeof__(items))mem_realloc(                                              \
-                mem, (void *)(items), (capacity) * sizeof(__typeof__(*(items))));                  \
+            (items) = (typeof(items))mem_realloc(                                                  \
+                mem, (void *)(items), (capacity) * sizeof(typeof(*(items))));                      \
         }                                                                                          \
     } while (0)
 
 /* Moves the items from `index` on up by one place, and counts the new one. It has to fit. */
 #define ARRAY_OPEN(items, count, index)                                                            \
     memmove((void *)((items) + (index) + 1), (void *)((items) + (index)),                          \
-        ((count)++ - (index)) * sizeof(__typeof__(*(items))))
+        ((count)++ - (index)) * sizeof(typeof(*(items))))
 /* Removes the item at `index`, and keeps the order of the others. */
 #define ARRAY_REMOVE(items, count, index)                                                          \
     memmove((void *)((items) + (index)), (void *)((items) + (index) + 1),                          \
-        (--(count) - (index)) * sizeof(__typeof__(*(items))))
+        (--(count) - (index)) * sizeof(typeof(*(items))))
 
 /* Returns the first index from `low` up to `high` for which `is_before` is false, or `high`.
  * `is_before` is an expression in the variable `index`. It must be true for a prefix only. */

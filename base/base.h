@@ -1,7 +1,6 @@
 /* Ground of the ground floor: attributes and arithmetic that every file uses. No domain word. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
  * compiled in.  */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #ifdef TIDE_BUGS

@@ -13,7 +13,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 
-_Static_assert(ZSTD_VERSION_NUMBER >= 10404 && ZSTD_VERSION_NUMBER < 10600,
+static_assert(ZSTD_VERSION_NUMBER >= 10404 && ZSTD_VERSION_NUMBER < 10600,
     "the static-only functions are those of zstd 1.4.4 to 1.5");
 #if ZSTD_VERSION_NUMBER < 10501
 #define ZSTD_ps_enable ZSTD_lcm_huffman

@@ -42,7 +42,7 @@ struct env_req {
     uint64_t at_ns;
     bool inflight;
     void *owner;
-    _Alignas(max_align_t) unsigned char impl[ENV_REQ_IMPL_BYTES];
+    alignas(max_align_t) unsigned char impl[ENV_REQ_IMPL_BYTES];
 };
 
 /* A one-shot timer. Zero it once; env_timer_stop() is safe at any time and final: after it the
@@ -50,7 +50,7 @@ struct env_req {
 struct env_timer {
     /* private to env */
     void (*cb)(struct env_timer *timer);
-    _Alignas(max_align_t) unsigned char impl[ENV_TIMER_IMPL_BYTES];
+    alignas(max_align_t) unsigned char impl[ENV_TIMER_IMPL_BYTES];
 };
 
 struct env_address {

@@ -29,7 +29,7 @@ struct line {
 };
 
 static const char *const level_names[] = { "DEBUG", "INFO", "WARN", "ERROR" };
-_Static_assert(ARRAY_COUNT(level_names) == LEVEL_COUNT, "a name for each level");
+static_assert(ARRAY_COUNT(level_names) == LEVEL_COUNT, "a name for each level");
 
 /* Bytes are kept for the mark, the newline and the NUL. */
 static bool line_add(struct line *line, const void *base, size_t size_bytes)

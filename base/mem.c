@@ -45,12 +45,12 @@
 #define SPINS_MAX            256u
 
 struct mem_cell {
-    _Alignas(max_align_t) uint32_t size_bytes;
+    alignas(max_align_t) uint32_t size_bytes;
     uint32_t slab_offset; /* of this head in its slab */
     uint32_t owner;       /* low bits of the struct mem's address */
     uint32_t mark;        /* last, as in a struct mem_block */
 };
-_Static_assert(sizeof(struct mem_cell) == 16, "small blocks are common");
+static_assert(sizeof(struct mem_cell) == 16, "small blocks are common");
 
 struct mem_slab {
     struct mem_slab *prev, *next;                 /* of all */
@@ -60,11 +60,11 @@ struct mem_slab {
     uint32_t cell_bytes;
     uint32_t fresh_offset; /* of the first cell that was never taken */
     uint32_t used_count;
-    _Alignas(max_align_t) uint8_t cells[];
+    alignas(max_align_t) uint8_t cells[];
 };
 
 struct mem_block {
-    _Alignas(max_align_t) struct mem_block *prev;
+    alignas(max_align_t) struct mem_block *prev;
     struct mem_block *next;
     struct mem *owner; /* borrowed */
     size_t size_bytes;
@@ -73,10 +73,10 @@ struct mem_block {
     uint32_t unused;
     uint32_t mark; /* last, as in a struct mem_cell */
 };
-_Static_assert(offsetof(struct mem_block, mark) + 4 == sizeof(struct mem_block), "see is_cell()");
-_Static_assert(offsetof(struct mem_cell, mark) + 4 == sizeof(struct mem_cell), "see is_cell()");
-_Static_assert(sizeof(struct mem_block) <= 48, "small blocks are common");
-_Static_assert(sizeof(struct mem_block) % _Alignof(max_align_t) == 0, "the caller's alignment");
+static_assert(offsetof(struct mem_block, mark) + 4 == sizeof(struct mem_block), "see is_cell()");
+static_assert(offsetof(struct mem_cell, mark) + 4 == sizeof(struct mem_cell), "see is_cell()");
+static_assert(sizeof(struct mem_block) <= 48, "small blocks are common");
+static_assert(sizeof(struct mem_block) % alignof(max_align_t) == 0, "the caller's alignment");
 
 static void away_collect(struct mem *mem);
 
@@ -372,8 +372,8 @@ static uint32_t kept_class(size_t size_bytes, size_t *capacity)
     *capacity = (eighths + 1) << (doubling - 3);
     return 1 + (doubling - 10) * 8 + (uint32_t)eighths - 8;
 }
-_Static_assert(MEM_SLAB_CELL_BYTES_MAX == 1 << 10, "the first class begins there");
-_Static_assert(KEPT_BLOCK_BYTES_MAX == 1 << (10 + MEM_KEPT_LISTS / 8), "the last class ends there");
+static_assert(MEM_SLAB_CELL_BYTES_MAX == 1 << 10, "the first class begins there");
+static_assert(KEPT_BLOCK_BYTES_MAX == 1 << (10 + MEM_KEPT_LISTS / 8), "the last class ends there");
 
 static size_t kept_capacity(const struct mem_block *block)
 {
@@ -643,7 +643,7 @@ static void *aligned_new(struct mem *mem, size_t size_bytes, size_t align_bytes,
     ASSERT(align_bytes > 0);
     ASSERT(align_bytes <= ALIGN_BYTES_MAX);
     ASSERT((align_bytes & (align_bytes - 1)) == 0);
-    if (align_bytes <= _Alignof(max_align_t))
+    if (align_bytes <= alignof(max_align_t))
         return mem_alloc(mem, size_bytes);
     void *pointer = block_new(mem, size_bytes, align_bytes, zeroed);
     if (pointer == NULL)

@@ -9,7 +9,7 @@
 #define FILL_FREED      0xDD
 
 struct arena_chunk {
-    _Alignas(max_align_t) struct arena_chunk *next;
+    alignas(max_align_t) struct arena_chunk *next;
     size_t size_bytes;
 };
 
@@ -50,7 +50,7 @@ void *mem_arena_take(struct arena *arena, size_t size_bytes)
 
     if (size_bytes > left_bytes || size_bytes > SIZE_MAX / 2)
         return NULL;
-    size_t taken_bytes = (size_t)u64_align_up(u64_max(size_bytes, 1), _Alignof(max_align_t));
+    size_t taken_bytes = (size_t)u64_align_up(u64_max(size_bytes, 1), alignof(max_align_t));
     return taken_bytes <= arena->left_bytes ? arena_bump(arena, taken_bytes)
                                             : chunk_add(arena, taken_bytes);
 }

@@ -2,6 +2,7 @@
 #include "base/text.h"
 
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <strings.h>
 
@@ -21,8 +22,7 @@ enum status text_parse_u64(struct bytes text, uint64_t *out)
 
         if (byte < '0' || byte > '9')
             return STATUS_INVALID;
-        if (__builtin_mul_overflow(value, (uint64_t)10, &value) ||
-            __builtin_add_overflow(value, (uint64_t)(byte - '0'), &value))
+        if (ckd_mul(&value, value, 10) || ckd_add(&value, value, byte - '0'))
             return STATUS_INVALID;
     }
     *out = value;

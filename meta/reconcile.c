@@ -11,7 +11,7 @@
 #define PACK_SECONDS     5u
 #define STILL_MS         500 /* without a turn: this process was paused */
 
-_Static_assert(LEASE_SUSPECT_NS >= TICK_MS * 1000000u, "else a suspicion has to wake the timer");
+static_assert(LEASE_SUSPECT_NS >= TICK_MS * 1000000u, "else a suspicion has to wake the timer");
 
 static void on_timer(struct env_timer *timer);
 

@@ -15,7 +15,7 @@
 #define HMAC_BLOCK_BYTES 64 /* of SHA-1 and of SHA-256 */
 #define HMAC_LANES_MIN   3  /* fewer texts are faster one by one */
 
-_Static_assert(HMAC_MANY_MAX == LANES_COUNT, "each text has a lane");
+static_assert(HMAC_MANY_MAX == LANES_COUNT, "each text has a lane");
 
 union hmac_state {
     SHA_CTX sha1;

@@ -16,7 +16,7 @@
 #if __has_builtin(__builtin_shufflevector)
 #define LANES_SHUFFLE(a, b, ...) __builtin_shufflevector(a, b, __VA_ARGS__)
 #else
-#define LANES_SHUFFLE(a, b, ...) __builtin_shuffle(a, b, (__typeof__(a)){ __VA_ARGS__ })
+#define LANES_SHUFFLE(a, b, ...) __builtin_shuffle(a, b, (typeof(a)){ __VA_ARGS__ })
 #endif
 
 typedef uint32_t lanes_word __attribute__((vector_size(LANES_COUNT * sizeof(uint32_t))));
@@ -26,7 +26,7 @@ typedef uint32_t lanes_word __attribute__((vector_size(LANES_COUNT * sizeof(uint
 LANES_INLINE void lanes_load(
     const uint8_t *const blocks[LANES_COUNT], lanes_word words[LANES_BLOCK_WORDS])
 {
-    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "words are copied as they are");
+    static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "words are copied as they are");
     for (size_t half = 0; half < 2; half++, words += LANES_COUNT) {
         lanes_word rows[LANES_COUNT], pairs[LANES_COUNT];
 

@@ -23,7 +23,7 @@
     "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:"     \
     "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"
 
-_Static_assert(sizeof(time_t) >= 8, "certificates outlive 2038");
+static_assert(sizeof(time_t) >= 8, "certificates outlive 2038");
 
 /* ---- who is it ------------------------------------------------------------------------------- */
 

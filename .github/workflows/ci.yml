@@ -27,7 +27,7 @@ jobs:
       TIDE_ANALYZE_CACHE: /var/cache/tidemq/analyze
     steps:
       - name: Install git, without which the checkout has no history
-        run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates zstd
+        run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates curl zstd
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
@@ -38,9 +38,7 @@ jobs:
           key: ci-${{ github.sha }}
           restore-keys: ci-
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2 # tools/setup takes the tests' S3 server from conda-forge.
-        with:
-          init-shell: none
+      - uses: ./.github/actions/toolchain
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v6

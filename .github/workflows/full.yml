@@ -26,9 +26,7 @@ jobs:
         with:
           fetch-depth: 0 # The upgrade tests build earlier releases.
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2 # tools/setup takes the tests' S3 server from conda-forge.
-        with:
-          init-shell: none
+      - uses: ./.github/actions/toolchain
       - run: ./tools/test full --job ${{ matrix.job }}
       - if: always()
         uses: actions/upload-artifact@v6

@@ -24,16 +24,14 @@ jobs:
       options: --privileged --init # The test creates namespaces and mounts.
     steps:
       - name: Install what the actions need
-        run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
+        run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates curl
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Check that the tag names this version
         run: grep -F "project(tidemq VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
+      - uses: ./.github/actions/toolchain
       - run: tools/setup build portable
       - run: tools/package
       - run: tools/package --portable --rpm

@@ -21,9 +21,7 @@ jobs:
         with:
           fetch-depth: 0 # The drawn faults include upgrades from the previous release.
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2 # tools/setup takes the tests' S3 server from conda-forge.
-        with:
-          init-shell: none
+      - uses: ./.github/actions/toolchain
       - run: ./tools/test search --minutes 120
       - if: always()
         uses: actions/upload-artifact@v6

@@ -3,6 +3,7 @@
 #include "base/config/config.h"
 
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 
 #include "base/assert.h"
@@ -97,8 +98,8 @@ static enum status take_amount(
             bytes_equal_text(name, units == durations ? "M" : "m"))
             continue;
         fraction *= units[i].factor;
-        return fraction % scale != 0 || __builtin_mul_overflow(number, units[i].factor, &number) ||
-                       __builtin_add_overflow(number, fraction / scale, out)
+        return fraction % scale != 0 || ckd_mul(&number, number, units[i].factor) ||
+                       ckd_add(out, number, fraction / scale)
                    ? STATUS_INVALID
                    : STATUS_OK;
     }
@@ -117,7 +118,7 @@ static enum status parse_units(
     }
     for (;; (void)take_run(&text, " ")) {
         TRY(take_amount(&text, units, unit_count, &part));
-        if (__builtin_add_overflow(sum, part, &sum) || (text.size_bytes > 0 && units != durations))
+        if (ckd_add(&sum, sum, part) || (text.size_bytes > 0 && units != durations))
             return STATUS_INVALID;
         if (text.size_bytes == 0)
             break;

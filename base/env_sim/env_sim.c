@@ -12,8 +12,8 @@
 #define WORK_US_MAX    200
 #define PAUSE_LOOK_NS  20000000u /* so often is looked whether a paused node goes on */
 
-_Static_assert(sizeof(struct sim_req) <= ENV_REQ_IMPL_BYTES, "a request holds its event");
-_Static_assert(sizeof(struct sim_event) <= ENV_TIMER_IMPL_BYTES, "a timer holds its event");
+static_assert(sizeof(struct sim_req) <= ENV_REQ_IMPL_BYTES, "a request holds its event");
+static_assert(sizeof(struct sim_event) <= ENV_TIMER_IMPL_BYTES, "a timer holds its event");
 
 /* ---- draws, trace --------------------------------------------------------------------------- */
 

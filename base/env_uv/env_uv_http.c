@@ -33,7 +33,7 @@
 /* clang-format on */
 
 struct libcurl {
-#define X(name) __typeof__(curl_##name) *(name);
+#define X(name) typeof(curl_##name) *(name);
     LIBCURL_FUNCTIONS(X)
 #undef X
 };
@@ -91,7 +91,7 @@ static bool library_load(struct backend *backend)
     if (library == NULL)
         return false;
 #define X(name)                                                                                    \
-    curl->name = (__typeof__(curl->name))dlsym(library, "curl_" #name);                            \
+    curl->name = (typeof(curl->name))dlsym(library, "curl_" #name);                                \
     is_complete &= curl->name != NULL;
     LIBCURL_FUNCTIONS(X)
 #undef X

@@ -9,7 +9,6 @@
  * Only a group that wants more than its share of a saturated loop gets there. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,8 +2,6 @@
  * its own, so it knows the events of this test alone: of all its nodes, and of every level. */
 #pragma once
 
-#include <stdbool.h>
-
 bool event_spy_has_seen(const char *event);
 
 #define EXPECT_EVENT(event) cr_expect(event_spy_has_seen(event), "nobody logged " event)

@@ -21,7 +21,7 @@ Test(arena, zeroed_aligned_and_disjoint)
             sizes[i] = (size_t)prng_below(&prng, prng_chance(&prng, 50) ? 200000 : 400);
             blocks[i] = (uint8_t *)arena_alloc(&arena, sizes[i]);
             cr_assert_neq(blocks[i], NULL);
-            cr_assert_eq((uintptr_t)blocks[i] % _Alignof(max_align_t), 0);
+            cr_assert_eq((uintptr_t)blocks[i] % alignof(max_align_t), 0);
             for (size_t j = 0; j < sizes[i]; j++)
                 cr_assert_eq(blocks[i][j], 0);
             memset(blocks[i], (int)i & 0xFF, sizes[i]);

@@ -575,7 +575,7 @@ Test(env_sim_disk, a_bad_place_cannot_be_read_until_it_is_written)
 
 Test(env_sim_disk, a_misaligned_direct_transfer_is_our_mistake, .signal = SIGABRT)
 {
-    static _Alignas(ENV_DIRECT_ALIGN_BYTES) uint8_t buffer[ENV_DIRECT_ALIGN_BYTES];
+    static alignas(ENV_DIRECT_ALIGN_BYTES) uint8_t buffer[ENV_DIRECT_ALIGN_BYTES];
     struct sim sim;
 
     sim_open(&sim, 1);

@@ -24,7 +24,7 @@ static int fsync_error;
 EXPORTED int getaddrinfo(
     const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **out)
 {
-    __typeof__(getaddrinfo) *real = (__typeof__(getaddrinfo) *)dlsym(RTLD_NEXT, "getaddrinfo");
+    typeof(getaddrinfo) *real = (typeof(getaddrinfo) *)dlsym(RTLD_NEXT, "getaddrinfo");
 
     if (strcmp(name, "two.test") != 0)
         return real(name, service, hints, out);

@@ -15,7 +15,7 @@ Test(mem, counts_what_is_held)
     uint8_t *b = (uint8_t *)mem_alloc(&mem, 0);
     cr_expect_neq(a, NULL);
     cr_expect_neq(b, NULL);
-    cr_expect_eq((uintptr_t)a % _Alignof(max_align_t), 0);
+    cr_expect_eq((uintptr_t)a % alignof(max_align_t), 0);
     for (size_t i = 0; i < 100; i++)
         cr_assert_eq(a[i], 0);
     cr_expect_eq(mem.used_bytes, 100);
@@ -152,7 +152,7 @@ Test(mem, slabs_go_back_when_a_crowd_is_gone)
             size_t size_bytes = i % (MEM_SLAB_CELL_BYTES_MAX + 1);
 
             crowd[i] = (uint8_t *)mem_alloc(&mem, size_bytes);
-            cr_assert_eq((uintptr_t)crowd[i] % _Alignof(max_align_t), 0);
+            cr_assert_eq((uintptr_t)crowd[i] % alignof(max_align_t), 0);
             for (size_t k = 0; k < size_bytes; k++)
                 cr_assert_eq(crowd[i][k], 0);
             memset(crowd[i], (int)(i % 251), size_bytes);

@@ -18,7 +18,7 @@
 #define EXPORTED     __attribute__((visibility("default")))
 #define NOTED_US_MIN 1000u
 
-static _Thread_local uint64_t turn_began_us;
+static thread_local uint64_t turn_began_us;
 
 static uint64_t thread_us(void)
 {

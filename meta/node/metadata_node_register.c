@@ -241,7 +241,7 @@ static bool members_addresses(struct metadata_node *node, struct meta_client_opt
     uint64_t own_id = raft_node_status(node->raft).id;
     bool names_us = false;
 
-    _Static_assert(RAFT_VOTERS_MAX <= META_CLIENT_ADDRESSES_MAX, "the client can ask all of them");
+    static_assert(RAFT_VOTERS_MAX <= META_CLIENT_ADDRESSES_MAX, "the client can ask all of them");
     out->address_count = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         struct env_address *address = &out->addresses[out->address_count];

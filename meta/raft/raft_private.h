@@ -5,4 +5,4 @@
 
 #include <raft.h>
 
-_Static_assert(RAFT_VERSION_NUMBER == 2201, "libraft 0.22.1 is what raft_node.c was written for");
+static_assert(RAFT_VERSION_NUMBER == 2201, "libraft 0.22.1 is what raft_node.c was written for");

@@ -14,7 +14,7 @@
 #define NONCE_BYTES   12
 #define HEAD_BYTES    (NONCE_AT + NONCE_BYTES)
 #define TAG_BYTES     16
-_Static_assert(HEAD_BYTES + TAG_BYTES == SEAL_OVERHEAD_BYTES, "the layout in seal.h");
+static_assert(HEAD_BYTES + TAG_BYTES == SEAL_OVERHEAD_BYTES, "the layout in seal.h");
 
 #define SCRYPT_COST       (1u << 15)
 #define SCRYPT_BLOCK      8

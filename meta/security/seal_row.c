@@ -8,7 +8,7 @@
 
 #define PURPOSE_BYTES (32 + NAME_BYTES_MAX)
 
-_Static_assert(NAME_BYTES_MAX + SEAL_OVERHEAD_BYTES + SEAL_PERMIT_BYTES <= META_SEALED_BYTES_MAX,
+static_assert(NAME_BYTES_MAX + SEAL_OVERHEAD_BYTES + SEAL_PERMIT_BYTES <= META_SEALED_BYTES_MAX,
     "any secret fits");
 
 /* By what a command knows of the row before it is applied. Only a move changes that. */

@@ -11,7 +11,7 @@
 #include "meta/voters/witnesses.h"
 #include "net/proto/voters.h"
 
-_Static_assert(VOTERS_RULE_MAX == RAFT_VOTERS_MAX, "the rules see all members");
+static_assert(VOTERS_RULE_MAX == RAFT_VOTERS_MAX, "the rules see all members");
 
 struct voters_probe { /* of one other member */
     struct voters *voters;

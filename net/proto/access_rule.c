@@ -8,7 +8,7 @@
 #define FLAG_DENY         1u
 #define FLAG_GROUP        2u
 
-_Static_assert(sizeof(struct network) == 17, "a list of networks is stored as an array");
+static_assert(sizeof(struct network) == 17, "a list of networks is stored as an array");
 
 static const char action_names[][8] = { "pub", "sub", "get", "create", "update", "delete" };
 

@@ -23,6 +23,7 @@ static struct writer space_for(struct bill_buffer *buffer, size_t size_bytes)
         buffer->space_bytes = 2 * (buffer->used_bytes + size_bytes);
         buffer->base = (uint8_t *)mem_realloc(buffer->mem, buffer->base, buffer->space_bytes);
     }
+    ASSERT(buffer->base != NULL);
     return writer_make(buffer->base + buffer->used_bytes, size_bytes);
 }
 

@@ -19,7 +19,7 @@ static const size_t text_positions[] = {
     offsetof(struct bucket_settings, ca_file),
     offsetof(struct bucket_settings, kms_key),
 };
-_Static_assert(
+static_assert(
     (ARRAY_COUNT(text_positions) + 1) * (BUCKET_TEXT_BYTES + 1) + 2 + 5 * sizeof(uint64_t) <=
         BUCKET_SETTINGS_BYTES,
     "the longest settings fit");

@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 
-_Static_assert(sizeof(bool) == 1, "a bool is one byte, 0 or 1");
+static_assert(sizeof(bool) == 1, "a bool is one byte, 0 or 1");
 
 void fields_encode(
     struct writer *out, const struct fields_entry *table, size_t count, const void *value)

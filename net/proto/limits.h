@@ -1,8 +1,6 @@
 /* Limits that several peers must agree on, and how they relate. */
 #pragma once
 
-#include <assert.h>
-
 #include "base/base.h"
 
 #define BODY_BYTES_MAX            (4u << 20)  /* one message's body */

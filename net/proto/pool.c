@@ -55,7 +55,7 @@ bool pool_provisioner_parse(const char *name, enum pool_provisioner *out)
 
 /* ---- resources ------------------------------------------------------------------------------- */
 
-_Static_assert(POOL_LIMIT_FIRST + POOL_LIMIT_COUNT == POOL_RESOURCE_COUNT, "the limits come last");
+static_assert(POOL_LIMIT_FIRST + POOL_LIMIT_COUNT == POOL_RESOURCE_COUNT, "the limits come last");
 
 void pool_uses_set(
     struct pool_uses *uses, enum pool_resource resource, uint64_t used, uint64_t limit)

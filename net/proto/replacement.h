@@ -23,4 +23,4 @@ struct replacement_answer {
     uint8_t state, role;
     struct uuid node;
 };
-_Static_assert(sizeof(struct replacement_answer) == 18, "these are its bytes on the wire");
+static_assert(sizeof(struct replacement_answer) == 18, "these are its bytes on the wire");

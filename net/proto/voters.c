@@ -56,7 +56,7 @@ static const struct fields_entry state_fields[] = {
     FIXED_FIELD(voters_state, abilities, 1),
 };
 
-_Static_assert(NAME_BYTES_MAX < VOTERS_TEXT_BYTES, "what a node registers can be listed");
+static_assert(NAME_BYTES_MAX < VOTERS_TEXT_BYTES, "what a node registers can be listed");
 
 void voters_list_encode(struct writer *out, const struct voters_list *list)
 {

@@ -12,8 +12,8 @@
 #define FRAME_KEEP_BYTES_MIN 4096
 #define FRAME_GROWTH_FACTOR  8
 
-_Static_assert(FRAME_CRC_POSITION + 4 == FRAME_HEADER_BYTES, "the crc ends the header");
-_Static_assert(FRAME_WRITE_LIMIT_BYTES >= FRAME_PAYLOAD_BYTES_MAX / 2, "conn cuts off at 4 x");
+static_assert(FRAME_CRC_POSITION + 4 == FRAME_HEADER_BYTES, "the crc ends the header");
+static_assert(FRAME_WRITE_LIMIT_BYTES >= FRAME_PAYLOAD_BYTES_MAX / 2, "conn cuts off at 4 x");
 
 void frame_header_encode(const struct frame_header *header, uint8_t out[FRAME_HEADER_BYTES])
 {

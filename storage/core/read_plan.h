@@ -3,7 +3,6 @@
  * are read into one buffer, one after the other. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -52,7 +52,7 @@ static void put_header(struct writer *out, const char *name, const char *value)
 static void put_query(
     struct writer *out, const struct s3_request *request, const struct s3_call *call)
 {
-    _Static_assert(S3_PAGE_OBJECTS_MAX == 1000, "max-keys is the size of a page");
+    static_assert(S3_PAGE_OBJECTS_MAX == 1000, "max-keys is the size of a page");
     put(out, "?");
     if (request->cursor[0] != 0) {
         put(out, "continuation-token=");

@@ -19,13 +19,13 @@
 
 static struct {
     bool is_loaded;
-    __typeof__(curl_global_init) *global_init;
-    __typeof__(curl_easy_init) *init;
-    __typeof__(curl_easy_setopt) *set;
-    __typeof__(curl_easy_getinfo) *get;
-    __typeof__(curl_easy_perform) *perform;
-    __typeof__(curl_easy_strerror) *describe;
-    __typeof__(curl_easy_cleanup) *cleanup;
+    typeof(curl_global_init) *global_init;
+    typeof(curl_easy_init) *init;
+    typeof(curl_easy_setopt) *set;
+    typeof(curl_easy_getinfo) *get;
+    typeof(curl_easy_perform) *perform;
+    typeof(curl_easy_strerror) *describe;
+    typeof(curl_easy_cleanup) *cleanup;
 } curl;
 
 struct transfer {
@@ -38,7 +38,7 @@ struct transfer {
 };
 
 #define LOAD(library, member, name)                                                                \
-    ((curl.member = (__typeof__(curl.member))dlsym(library, name)) != NULL)
+    ((curl.member = (typeof(curl.member))dlsym(library, name)) != NULL)
 
 static bool library_load(char *error)
 {
@@ -174,7 +174,7 @@ static CURLcode transfer_run(struct transfer *transfer, char *error)
 enum status admin_http_call(
     const struct admin_http_request *request, uint64_t *http_status, char *error)
 {
-    _Static_assert(ADMIN_HTTP_ERROR_BYTES >= CURL_ERROR_SIZE, "libcurl writes its message there");
+    static_assert(ADMIN_HTTP_ERROR_BYTES >= CURL_ERROR_SIZE, "libcurl writes its message there");
     struct transfer transfer = { .request = request, .ca_descriptor = -1 };
     CURLcode code = CURLE_FAILED_INIT;
 

@@ -2,7 +2,6 @@
  * two swapped letters count as one edit and letter case does not count. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Set `typed`, leave the rest zero, and offer each candidate. */

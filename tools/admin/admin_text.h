@@ -1,7 +1,6 @@
 /* Makes text from users safe and measurable for a terminal. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Copies `text`, and writes as \xNN or \uNNNN what a terminal would obey instead of showing:

@@ -1,7 +1,7 @@
 # Toolchain of the portable archive. TIDE_SDK in the environment names the directory that tools/deploy/portable/sdk prints.
 set(TIDE_PORTABLE "$ENV{TIDE_SDK}" CACHE PATH "compiler and libraries of the portable archive; no tests are built")
 list(APPEND CMAKE_TRY_COMPILE_PLATFORM_VARIABLES TIDE_PORTABLE)
-set(CMAKE_C_COMPILER "${TIDE_PORTABLE}/gcc")
+set(CMAKE_C_COMPILER "${TIDE_PORTABLE}/cc")
 execute_process(COMMAND "${CMAKE_C_COMPILER}" -dumpmachine OUTPUT_VARIABLE triplet COMMAND_ERROR_IS_FATAL ANY)
 string(REGEX MATCH "^[^-]+" machine "${triplet}")
 if(NOT machine STREQUAL CMAKE_HOST_SYSTEM_PROCESSOR)

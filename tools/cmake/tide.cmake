@@ -40,8 +40,6 @@ if(TIDE_SANITIZE STREQUAL "address")
 elseif(TIDE_SANITIZE STREQUAL "thread")
     target_compile_options(tide_flags INTERFACE -fsanitize=thread -O1)
     target_link_options(tide_flags INTERFACE -fsanitize=thread)
-elseif(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_LESS 12) # It has no level 3.
-    target_compile_options(tide_flags INTERFACE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
 else()
     target_compile_options(tide_flags INTERFACE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3)
 endif()

@@ -11,8 +11,8 @@ from processes import CORES, LOGS, ROOT, Failure, Program, say
 
 DEV = ROOT / "build"
 # For a subject: the group of tools/setup, and then the programs of that group without which its tests would fail obscurely.
-PROGRAMS = {"build": "build cmake ctest ninja gcc", "lint": "check clang-tidy shellcheck mypy", "cost": "check valgrind",
-            "model": "check spin", "asan": "check clang", "fuzz": "check clang", "e2e": "test curl jq node javac mvn",
+PROGRAMS = {"build": "build cmake ctest ninja gcc", "lint": "check clang-tidy-22 shellcheck", "cost": "check valgrind",
+            "model": "check spin", "asan": "check clang-22", "fuzz": "check clang-22", "e2e": "test curl jq node javac mvn",
             "chaos": "clients go"}
 
 

@@ -92,7 +92,7 @@ def known_tests(options: argparse.Namespace) -> list[Test]:
     if options.run in ("merge", "full") or options.is_everything or any(
             word == "sim" or "*" in word or not catalogue.choose(word, tests, options.run, True) for word in options.words):
         builds.set_up(["check"] if any(word.startswith(("asan", "fuzz")) for word in options.words) else [])
-        presets = [preset for preset in OTHER_PRESETS if preset != "asan" or shutil.which("clang")]
+        presets = [preset for preset in OTHER_PRESETS if preset != "asan" or shutil.which("clang-22")]
         if "asan" not in presets:
             say("left out - the tests of the preset asan, because clang is not installed. Run: tools/setup check")
         list(ThreadPoolExecutor().map(builds.configure, presets))

@@ -23,7 +23,7 @@ struct position {
     enum scale_traffic traffic;
 };
 
-_Static_assert(sizeof(struct position) <= sizeof(((struct env_sim_tap *)0)->state), "it fits");
+static_assert(sizeof(struct position) <= sizeof(((struct env_sim_tap *)0)->state), "it fits");
 
 static enum scale_traffic traffic_of(uint16_t port, uint16_t method)
 {

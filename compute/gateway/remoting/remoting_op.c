@@ -583,7 +583,7 @@ static void op_start(struct remoting_op *op, struct remoting_peer *peer)
 /* One allocation holds an op, the beginning of its arena, and its frame. */
 struct op_memory {
     struct remoting_op op; /* first, because it is freed as that */
-    _Alignas(max_align_t) uint8_t first[OP_FIRST_BYTES];
+    alignas(max_align_t) uint8_t first[OP_FIRST_BYTES];
     uint8_t frame[];
 };
 

@@ -6,7 +6,6 @@
  * their blocks are UNAVAILABLE at once, and the reader leaves a *wish* for a background load. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define STALL_TICK_MS    200u

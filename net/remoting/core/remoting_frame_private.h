@@ -11,7 +11,7 @@
 /* Returns a word in which the lowest set bit is in the first quote or backslash of `word`, or 0. */
 static inline uint64_t json_special_bits(uint64_t word)
 {
-    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first byte is the lowest");
+    static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first byte is the lowest");
     uint64_t quotes = word ^ EACH_BYTE('"'), slashes = word ^ EACH_BYTE('\\');
 
     return ((quotes - EACH_BYTE(1)) | (slashes - EACH_BYTE(1))) & ~word & EACH_BYTE(0x80);

@@ -8,7 +8,7 @@
 
 static const struct uuid id = { { 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16 } };
 
-static _Alignas(8) uint8_t page[JOURNAL_PAGE_BYTES];
+static alignas(8) uint8_t page[JOURNAL_PAGE_BYTES];
 
 Test(journal_format, head)
 {
@@ -141,7 +141,7 @@ Test(journal_format, entries)
  */
 Test(journal_format, commit)
 {
-    static _Alignas(8) uint8_t bytes[3 * JOURNAL_PAGE_BYTES];
+    static alignas(8) uint8_t bytes[3 * JOURNAL_PAGE_BYTES];
     uint32_t seed = journal_format_seed(id, 7);
     size_t body = encode_all(bytes + JOURNAL_COMMIT_HEADER_BYTES, 4000, seed);
     struct journal_commit commit = { .seq = 3,

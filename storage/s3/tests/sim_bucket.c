@@ -44,7 +44,7 @@ struct exchange {
     struct env *env;
     struct env_http_request *request;
 };
-_Static_assert(sizeof(struct exchange) <= ENV_REQ_IMPL_BYTES, "an exchange lives in impl");
+static_assert(sizeof(struct exchange) <= ENV_REQ_IMPL_BYTES, "an exchange lives in impl");
 
 static uint32_t lower_bound(const struct sim_bucket *bucket, const char *key)
 {

@@ -2,7 +2,6 @@
  * no I/O: the commands gather the facts and put the results into words. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define MIRROR_SAFETY_LAG_MS_MAX 5000u /* a running mirror with less lag is close behind */

@@ -7,7 +7,6 @@
  * The caller must read the cluster's members after the StatefulSets, the claims and the pods. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PLAN_SETS_MAX 64u

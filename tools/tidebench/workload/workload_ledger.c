@@ -18,7 +18,7 @@ struct stamp {
     uint64_t number;
 };
 
-_Static_assert(ORDERS_AT < WORKLOAD_BODY_BYTES_MIN, "the smallest body holds its stamp");
+static_assert(ORDERS_AT < WORKLOAD_BODY_BYTES_MIN, "the smallest body holds its stamp");
 
 struct workload_entry {
     uint16_t topic_index;

@@ -2,7 +2,6 @@
  * state is global, because a process has one terminal and tool_fail() has no `struct admin`. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 enum cli_color { CLI_PLAIN, CLI_BOLD, CLI_GREEN, CLI_YELLOW, CLI_RED };

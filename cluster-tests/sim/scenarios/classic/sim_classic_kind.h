@@ -5,7 +5,6 @@
  * Code 22 for an offset query, and the codes 19 to 21 for a pull, are results and not errors. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SIM_CLASSIC_NO_ANSWER  (-1) /* the code after a timeout or a closed connection */

@@ -2,7 +2,6 @@
  * from its pulls and its commits. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* It starts zeroed. A time of 0 means never. */

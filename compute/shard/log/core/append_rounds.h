@@ -15,7 +15,6 @@
  * After each call the caller takes the members that are ready and sets its timer to wake_at_ns. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define APPEND_ROUNDS_MAX   2u /* on their way at once */

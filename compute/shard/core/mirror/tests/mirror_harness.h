@@ -11,7 +11,7 @@ static struct shard_core *const core = &test.harness.core;
 static struct mirror_append head;   /* of the next append, but for its offsets */
 static struct record_message model; /* of its messages, but for their bodies */
 static struct mirror_cursor cursor; /* of the last answer */
-static _Alignas(uint64_t) uint8_t request[ASK_APPEND_BYTES_MAX];
+static alignas(uint64_t) uint8_t request[ASK_APPEND_BYTES_MAX];
 
 static inline void mirror_begin(void)
 {
