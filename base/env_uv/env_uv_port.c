@@ -82,6 +82,7 @@ static uint64_t inode_of_port(const char *table, const char *host, uint16_t port
         unsigned state = 0;
         uint64_t inode = 0;
         /* sl local:port remote:port state tx:rx tr:when retransmits uid timeout inode */
+        /* NOLINTNEXTLINE(bugprone-unchecked-string-to-number-conversion): the kernel writes it */
         int fields = sscanf(line,
             "%*d: %32[0-9A-F]:%x %*[0-9A-Fa-f]:%*x %x %*x:%*x %*x:%*x "
             "%*x %*u %*u %" SCNu64,
