@@ -1,9 +1,11 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # This file shares its variables with lib.sh and with the test script.
 # The unchanged clients of the classic protocol. Source lib.sh first.
 
-# A JVM that starts with little CPU time. The clients 4.4 and 4.5 need the opened packages on Java 17.
+# A JVM that starts with little CPU time. The clients 4.4 and 4.5 need the opened packages. The last two flags silence
+# the warnings about the clients' use of Unsafe and of native libraries, which would mix with their output.
 quick_java=(java -Xmx384m -Xss512k -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xshare:auto -XX:-UsePerfData
-    --add-opens java.base/java.nio=ALL-UNNAMED --add-opens java.base/jdk.internal.ref=ALL-UNNAMED)
+    --add-opens java.base/java.nio=ALL-UNNAMED --add-opens java.base/jdk.internal.ref=ALL-UNNAMED
+    --sun-misc-unsafe-memory-access=allow --enable-native-access=ALL-UNNAMED)
 
 # classic_jars ARTIFACT VERSION: downloads org.apache.rocketmq:rocketmq-ARTIFACT, and sets $jars to its class path.
 # ARTIFACT is client, tools or spring-boot-starter.

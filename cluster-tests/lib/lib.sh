@@ -120,4 +120,4 @@ cpp_client() { # source folder
     echo "TIDE_CPP_CLIENT must name the prefix of an installed C++ client, with include/rocketmq and lib/librocketmq.so: see docs/internals/testing.md"
     return 1
 }
-make_cpp() { g++ -std=c++17 -pthread -I "$TIDE_CPP_CLIENT/include" -o "$1/agent" "$2" "$3" -Wl,-rpath,"$(realpath "${3%/*}")"; }
+make_cpp() { g++ -std=c++23 -pthread -I "$TIDE_CPP_CLIENT/include" -o "$1/agent" "$2" "$3" -Wl,-rpath,"$(realpath "${3%/*}")"; }
