@@ -141,7 +141,7 @@ async fn receive(consumer: &SimpleConsumer, topic: &str, tag: &str, invisible_s:
 }
 
 fn excused() -> bool {
-    EXCUSES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+    EXCUSES.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
 }
 
 async fn simple(topic: &str, group: &str, count: usize, ids: &HashMap<String, usize>, tls: bool) -> String {
