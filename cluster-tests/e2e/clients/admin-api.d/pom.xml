@@ -10,7 +10,7 @@
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-tools</artifactId>
-      <version>5.5.0</version>
+      <version>5.5.1</version>
       <exclusions> <!-- the broker's store, of 60 MB -->
         <exclusion><groupId>*</groupId><artifactId>rocketmq-rocksdb</artifactId></exclusion>
         <exclusion><groupId>*</groupId><artifactId>rocksdbjni</artifactId></exclusion>
