@@ -70,11 +70,11 @@ func listen(group string, view *rmq.MessageView) rmq.ConsumerResult {
 	return rmq.SUCCESS
 }
 
-func id(receipts []*rmq.SendReceipt, err error) (string, error) {
+func receipt(receipts []*rmq.SendReceipt, err error) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return receipts[0].MessageID, nil
+	return receipts[0].MessageID + " " + receipts[0].RecallHandle, nil
 }
 
 func obey(verb string, a []string) (answer string, err error) {
@@ -93,11 +93,13 @@ func obey(verb string, a []string) (answer string, err error) {
 		if a[3] != "0" {
 			message.SetDelayTimestamp(time.UnixMilli(number(a[3])))
 		}
-		return id(producer.Send(ctx, message))
+		return receipt(producer.Send(ctx, message))
+	case "recall":
+		return producer.Recall(ctx, a[0], a[1])
 	case "begin":
 		transaction := producer.BeginTransaction()
 		transactions.Store(a[1], transaction)
-		return id(producer.SendWithTransaction(ctx, &rmq.Message{Topic: a[0], Body: []byte(a[1])}, transaction))
+		return receipt(producer.SendWithTransaction(ctx, &rmq.Message{Topic: a[0], Body: []byte(a[1])}, transaction))
 	case "decide":
 		decisions.Store(a[0], a[1])
 		return "", nil
