@@ -1,4 +1,4 @@
-# Go 1.24 or later
+# Go 1.27 or later
 # shellcheck shell=bash
 go mod init demo && go get github.com/apache/rocketmq-client-go/v2@v2.1.2
 cat >main.go <<'END'

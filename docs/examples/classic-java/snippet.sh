@@ -1,4 +1,4 @@
-# Java 11 or later, Maven
+# Java 25 or later, Maven 3.10
 # shellcheck shell=bash
 cat >pom.xml <<'END'
 <project xmlns="http://maven.apache.org/POM/4.0.0">

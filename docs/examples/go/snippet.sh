@@ -1,5 +1,5 @@
-# Go 1.24 or later
-go mod init demo && go get github.com/apache/rocketmq-clients/golang/v5@v5.1.3
+# Go 1.27 or later
+go mod init demo && go get github.com/apache/rocketmq-clients/golang/v5@v5.1.4
 cat >main.go <<'END'
 package main
 

@@ -1,7 +1,13 @@
-# Node.js 16.19 or later
+# Node.js 26 or later
 npm init -y >/dev/null && npm install --silent rocketmq-client-nodejs@1.0.8
 cat >demo.js <<'END'
 const { Producer, SimpleConsumer } = require('rocketmq-client-nodejs');
+// Node.js refuses an IP address as a TLS server name, and grpc-js passes one. The certificate is still checked.
+const net = require('node:net'), tls = require('node:tls'), { connect } = tls;
+tls.connect = (...args) => {
+  if (net.isIP(args[0].servername)) delete args[0].servername;
+  return connect(...args);
+};
 const cluster = {
   endpoints: '@ENDPOINT@', namespace: '', sslEnabled: true,
   sessionCredentials: { accessKey: '@ACCESS_KEY@', accessSecret: '@SECRET_KEY@' },

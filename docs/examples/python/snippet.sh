@@ -1,4 +1,4 @@
-# Python 3.9 or later
+# Python 3.15 or later
 python3 -m venv venv && venv/bin/pip install -q rocketmq-python-client==5.1.2
 GRPC_DEFAULT_SSL_ROOTS_FILE_PATH='@CA@' venv/bin/python - <<'END'
 from rocketmq import ClientConfiguration, Credentials, FilterExpression, Message, Producer, SimpleConsumer

@@ -1,4 +1,4 @@
-# Rust 1.85 or later; the first build takes some minutes. The client needs two features of time, and logs to stderr.
+# Rust 1.100 or later; the first build takes some minutes. The client needs two features of time, and logs to stderr.
 cargo init --quiet --name demo && cargo add --quiet rocketmq@5.0.0 && cargo add --quiet tokio@1 --features full &&
     cargo add --quiet time@0.3 --features local-offset,formatting
 cat >src/main.rs <<'END'

@@ -1,4 +1,4 @@
-# Java 11 or later, Maven
+# Java 25 or later, Maven 3.10
 # shellcheck shell=bash
 cat >pom.xml <<'END'
 <project xmlns="http://maven.apache.org/POM/4.0.0">
@@ -85,5 +85,6 @@ public class Demo {
     }
 }
 END
-mvn -q -B dependency:build-classpath -Dmdep.outputFile=cp.txt && javac -d classes -cp "$(cat cp.txt)" Demo.java &&
+# The starter brings Spring 5, which cannot read the class files of Java 25.
+mvn -q -B dependency:build-classpath -Dmdep.outputFile=cp.txt && javac --release 17 -d classes -cp "$(cat cp.txt)" Demo.java &&
     java -cp "classes:$(cat cp.txt)" demo.Demo

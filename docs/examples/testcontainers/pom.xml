@@ -2,8 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>demo</groupId><artifactId>tidemq-testcontainers</artifactId><version>1</version>
   <properties>
-    <maven.compiler.source>17</maven.compiler.source>
-    <maven.compiler.target>17</maven.compiler.target>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>
@@ -11,10 +10,13 @@
       <groupId>org.testcontainers</groupId><artifactId>testcontainers-junit-jupiter</artifactId><version>2.0.5</version>
     </dependency>
     <dependency>
-      <groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter</artifactId><version>5.12.1</version>
+      <groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter</artifactId><version>6.1.3</version>
     </dependency>
     <dependency>
-      <groupId>org.apache.rocketmq</groupId><artifactId>rocketmq-client-java</artifactId><version>5.2.0</version>
+      <groupId>org.junit.platform</groupId><artifactId>junit-platform-launcher</artifactId><version>6.1.3</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.rocketmq</groupId><artifactId>rocketmq-client-java</artifactId><version>5.2.2</version>
     </dependency>
     <dependency>
       <groupId>org.apache.rocketmq</groupId><artifactId>rocketmq-client</artifactId><version>5.5.1</version>
@@ -22,12 +24,13 @@
   </dependencies>
   <build>
     <plugins>
+      <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.16.0</version></plugin>
       <plugin>
-        <artifactId>maven-surefire-plugin</artifactId><version>3.5.4</version>
-        <!-- Naming the provider lets `mvn test -DskipTests` download all that an offline run needs. -->
+        <artifactId>maven-surefire-plugin</artifactId><version>3.6.1</version>
+        <!-- Naming the provider and the launcher lets `mvn test -DskipTests` download all that an offline run needs. -->
         <dependencies>
           <dependency>
-            <groupId>org.apache.maven.surefire</groupId><artifactId>surefire-junit-platform</artifactId><version>3.5.4</version>
+            <groupId>org.apache.maven.surefire</groupId><artifactId>surefire-junit-platform</artifactId><version>3.6.1</version>
           </dependency>
         </dependencies>
       </plugin>
