@@ -78,6 +78,10 @@ download() {
     rm -rf "$have.part" && mkdir "$have.part" && cp "$2" "$have.part/" && (cd "$have.part" && "$3") && mv "$have.part" "$have"
 }
 
+# Node.js refuses an IP address as a TLS server name, and grpc-js passes one. Without that name, it still checks the certificate.
+export NODE_OPTIONS="--import \"data:text/javascript,import net from 'node:net'; import tls from 'node:tls'; const { connect } = tls; \
+tls.connect = (...args) => { if (net.isIP(args[0].servername)) delete args[0].servername; return connect(...args); };\" ${NODE_OPTIONS:-}"
+
 node_client() { make_client node make_node "$1"/*.js "$1/package.json"; } # source folder
 make_node() {
     local made=$1; shift
@@ -86,10 +90,11 @@ make_node() {
 npm_install() { npm install --no-audit --no-fund --no-package-lock; }
 
 java_client() { make_client java make_java "$1"/*.java "$1/pom.xml"; } # source folder
-make_java() {
-    local made=$1; shift
+make_java() { # for Java 25, or for the maven.compiler.release of the pom
+    local made=$1 release; shift
+    release=$(sed -nE 's/.*<maven.compiler.release>([0-9]+)<.*/\1/p' "${!#}")
     download java "${!#}" maven_classpath && cp "$have/classpath.txt" "$made/" &&
-        javac -encoding UTF-8 -d "$made/classes" -cp "$(cat "$made/classpath.txt")" "${@:1:$#-1}"
+        javac --release "${release:-25}" -encoding UTF-8 -d "$made/classes" -cp "$(cat "$made/classpath.txt")" "${@:1:$#-1}"
 }
 maven_classpath() { mvn -q -B dependency:build-classpath -Dmdep.outputFile="$PWD/classpath.txt"; }
 
