@@ -92,7 +92,7 @@ static bool owner_is_fine(const struct stat *found)
 
 struct admin_contents admin_dir_contents(const char *dir)
 {
-    struct admin_contents out = { false };
+    struct admin_contents out = {};
     DIR *folder = opendir(dir);
     const struct dirent *entry;
     struct stat found;

@@ -66,7 +66,7 @@ static unsigned character_width(uint32_t point)
     if (utf8 == (locale_t)0)
         return 1;
     locale_t before = uselocale(utf8);
-    int width = wcwidth((wchar_t)point);
+    int width = wcwidth((typeof(L' '))point); /* With -Wc++-compat, clang objects to wchar_t. */
     (void)uselocale(before);
     return width < 0 ? 1 : (unsigned)width;
 }
