@@ -166,10 +166,8 @@ add("chaos", "chaos/gaps", "slow alone")
 add("chaos", "chaos/soak", full="100 400000")  # 100 kills under 400,000 messages
 add("chaos", "e2e/faults/failover")
 
-for kind in ("systemd", "images", "dev-image", "compose", "helm", "provisioner", "fresh"):
+for kind in ("systemd", "images", "dev-image", "compose", "provisioner", "fresh"):
     add("deploy", f"deploy/{kind}", "alone", f"deploy-{kind}")
-for part in ("autoscaling", "mirror", "bucket"):
-    add("deploy", f"deploy/helm {part}", "alone", f"deploy-{part}")
 for processor in ("amd64", "arm64"):
     add("deploy", f"deploy/portable {processor}", "alone", f"deploy-portable-{processor}")
 

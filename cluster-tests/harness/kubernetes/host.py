@@ -42,6 +42,8 @@ def private_network(folder):
                 route add 10.244.0.0/16 dev lan
                 """)
             Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+            # The Go gRPC client sends no keepalives, so it would keep its connection to a lost machine for 15 minutes.
+            Path("/proc/sys/net/ipv4/tcp_retries2").write_text("6")
             (folder / "resolv.conf").write_text(f"nameserver {ADDRESS}\n")
             run("mount", "--bind", folder / "resolv.conf", "/etc/resolv.conf")
             yield
