@@ -119,7 +119,10 @@ static const char *wait_while_both_are_down(struct replace *replace)
     sim_world_stop(replace->lost.node, true);
     env_sim_disk_wipe(replace->lost.node->machine);
     for (until_ms += DOWN_MS / 2; sim_world_now_ms(world) < until_ms;) {
-        if (look(replace) == REPLACEMENT_SAFE && share_a_segment(replace))
+        uint8_t state = look(replace);
+
+        /* A queued node is called safe as soon as it is its turn. */
+        if ((state == REPLACEMENT_SAFE || state == REPLACEMENT_QUEUED) && share_a_segment(replace))
             return "a removal is called safe although a segment would keep one replica";
     }
     replace->down.node->is_held = false;
