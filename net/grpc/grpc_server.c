@@ -450,7 +450,10 @@ void grpc_server_accept(struct grpc_server *server, struct conn *conn, struct by
 {
     struct env *env = server->options.env;
     struct grpc_session *session = (struct grpc_session *)mem_alloc(env->mem, sizeof(*session));
-    struct h2_options options = { .env = env, .handlers = &grpc_call_handlers, .context = session };
+    struct h2_options options = { .env = env,
+        .handlers = &grpc_call_handlers,
+        .context = session,
+        .context_bytes = sizeof(struct grpc_call_state) };
 
     session->server = server;
     session->env = env;

@@ -20,6 +20,7 @@
 #define GOAWAY_NOTICE_NS    250000000u
 #define EXCUSED_MAX         4096u /* enough for all open streams and for those of the notice */
 #define EVENTS_KEPT         256
+#define STREAMS_AHEAD       8u
 
 void *h2_grow(struct mem *mem, void *base, uint32_t *capacity, size_t count, size_t item_bytes)
 {
@@ -35,6 +36,19 @@ void *h2_grow(struct mem *mem, void *base, uint32_t *capacity, size_t count, siz
 
 /* ---- streams --------------------------------------------------------------------------------- */
 
+/* The oldest streams close first and leave their slots free, so the others move there in one go. */
+static void slots_make_room(struct h2 *h2)
+{
+    size_t first = h2->slots == NULL ? 0 : (size_t)(h2->slots - h2->slot_memory);
+
+    if (first + h2->slot_count < h2->slot_capacity)
+        return;
+    h2->slot_memory = (struct h2_slot *)h2_grow(h2->mem, h2->slot_memory, &h2->slot_capacity,
+        (size_t)h2->slot_count + h2->slot_count / 2 + 1, sizeof(*h2->slots));
+    h2->slots = (struct h2_slot *)memmove(
+        h2->slot_memory, h2->slot_memory + first, h2->slot_count * sizeof(*h2->slots));
+}
+
 struct h2_stream *h2_stream_open(struct h2 *h2, uint32_t id)
 {
     struct h2_stream *stream = (struct h2_stream *)mem_alloc(h2->mem, sizeof(*stream));
@@ -43,14 +57,14 @@ struct h2_stream *h2_stream_open(struct h2 *h2, uint32_t id)
     stream->opened_ns = env_turn_ns(h2->options.env);
     stream->window_bytes = h2->peer_window_bytes;
     stream->length_bytes = H2_NO_LENGTH;
-    h2->slots = (struct h2_slot *)h2_grow(
-        h2->mem, h2->slots, &h2->slot_capacity, (size_t)h2->slot_count + 1, sizeof(*h2->slots));
+    slots_make_room(h2);
     h2->slots[h2->slot_count++] = (struct h2_slot){ id, stream };
     h2->stream_count++;
     return stream;
 }
 
-/* Of the first with at least that id. The newest is asked for most, then the oldest. */
+/* Of the first with at least that id. The newest is asked for most, then the oldest, then those
+ * whose bodies are arriving. */
 static uint32_t slot_index(const struct h2 *h2, uint32_t id)
 {
     uint32_t low = 0, high = h2->slot_count;
@@ -59,6 +73,10 @@ static uint32_t slot_index(const struct h2 *h2, uint32_t id)
         return high - 1;
     if (high > 0 && h2->slots[0].id == id)
         return 0;
+    for (uint32_t i = h2->body_index; i < high && i <= h2->body_index + 1; i++) {
+        if (h2->slots[i].id == id)
+            return i;
+    }
     while (low < high) {
         uint32_t middle = (low + high) / 2;
 
@@ -75,6 +93,22 @@ struct h2_stream *h2_stream_find(const struct h2 *h2, uint32_t id)
     uint32_t index = slot_index(h2, id);
 
     return index < h2->slot_count && h2->slots[index].id == id ? h2->slots[index].stream : NULL;
+}
+
+/* A client that has waited sends hundreds of headers, and then their bodies in the same order. The
+ * streams have left the cache by then. */
+struct h2_stream *h2_stream_find_for_body(struct h2 *h2, uint32_t id)
+{
+    uint32_t index = slot_index(h2, id);
+
+    if (index >= h2->slot_count || h2->slots[index].id != id)
+        return NULL;
+    h2->body_index = index;
+    if (index + 2 * STREAMS_AHEAD < h2->slot_count)
+        h2_stream_prefetch(h2->slots[index + 2 * STREAMS_AHEAD].stream);
+    if (index + STREAMS_AHEAD < h2->slot_count)
+        prefetch(h2->slots[index + STREAMS_AHEAD].stream->context, h2->options.context_bytes);
+    return h2->slots[index].stream;
 }
 
 static enum status close_reason(const struct h2 *h2, const struct h2_stream *stream, uint32_t error)
@@ -104,8 +138,14 @@ void h2_stream_close(struct h2 *h2, struct h2_stream *stream, uint32_t error)
 
     stream_end(h2, stream, close_reason(h2, stream, error));
     h2->slot_count--;
-    memmove(
-        h2->slots + index, h2->slots + index + 1, (h2->slot_count - index) * sizeof(*h2->slots));
+    h2->body_index -= index < h2->body_index;
+    if (index < h2->slot_count / 2) {
+        memmove(h2->slots + 1, h2->slots, index * sizeof(*h2->slots));
+        h2->slots++;
+    } else {
+        memmove(h2->slots + index, h2->slots + index + 1,
+            (h2->slot_count - index) * sizeof(*h2->slots));
+    }
 }
 
 void h2_stream_set_context(struct h2_stream *stream, void *context)
@@ -299,7 +339,7 @@ void h2_destroy(struct h2 *h2)
     ASSERT(h2->stream_count == 0);
     ASSERT(h2->backlog_bytes == 0);
     h2_fields_destroy(h2->fields);
-    mem_free(h2->mem, h2->slots);
+    mem_free(h2->mem, h2->slot_memory);
     mem_free(h2->mem, h2->events);
     mem_free(h2->mem, h2->headers);
     h2_buffer_free(h2->mem, &h2->header_bytes);

@@ -48,6 +48,7 @@ struct h2_options {
     void *context;
     uint32_t stream_limit; /* 0: 1,024 */
     uint32_t window_bytes; /* per stream; 0: 1 MiB (server), 4 MiB (client) */
+    size_t context_bytes;  /* of a stream's context, which is prefetched before its body is read */
 };
 
 struct h2 *h2_create(const struct h2_options *options);

@@ -93,8 +93,10 @@ struct h2 {
     struct h2_fields *fields;
     struct h2_guard guard;
     struct h2_reader reader;
-    struct h2_slot *slots; /* streams that are not closed */
+    struct h2_slot *slots; /* streams that are not closed; it points into `slot_memory` */
+    struct h2_slot *slot_memory;
     uint32_t slot_count, slot_capacity;
+    uint32_t body_index; /* of the slot that had the last DATA; only a hint */
     struct h2_stream *ready; /* with something to write; those without body bytes first */
     uint32_t stream_count;
     uint32_t last_id;     /* the newest stream, whoever opened it */
@@ -150,6 +152,7 @@ static inline void h2_buffer_free(struct mem *mem, struct h2_buffer *buffer)
 
 struct h2_stream *h2_stream_open(struct h2 *h2, uint32_t id);
 struct h2_stream *h2_stream_find(const struct h2 *h2, uint32_t id); /* NULL: idle or closed */
+struct h2_stream *h2_stream_find_for_body(struct h2 *h2, uint32_t id);
 /* Nothing more comes or goes on it; its END is recorded. `error`: of the RST_STREAM that did it. */
 void h2_stream_close(struct h2 *h2, struct h2_stream *stream, uint32_t error);
 /* To be delivered when the bytes that are being read or written are done. */

@@ -61,7 +61,7 @@ static void data_begin(struct h2 *h2)
 {
     struct h2_reader *reader = &h2->reader;
     struct h2_frame frame = reader->frame;
-    struct h2_stream *stream = h2_stream_find(h2, frame.id);
+    struct h2_stream *stream = h2_stream_find_for_body(h2, frame.id);
     uint32_t window_bytes = h2->options.window_bytes;
 
     reader->left_bytes = frame.size_bytes;

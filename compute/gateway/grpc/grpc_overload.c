@@ -6,7 +6,6 @@
 
 #define WIRE_VARINT    0u
 #define WIRE_BYTES     2u
-#define VARINT_BITS    64u
 #define FIELDS_MAX     32u /* that are passed over on the way to one field */
 #define SECONDS_MAX    UINT64_C(253402300799)
 #define FIELD_MESSAGES 1u /* of SendMessageRequest */
@@ -14,20 +13,6 @@
 #define FIELD_BORN     7u /* of SystemProperties */
 #define FIELD_SECONDS  1u /* of Timestamp, like the next */
 #define FIELD_NANOS    2u
-
-static enum status read_varint(struct reader *in, uint64_t *out)
-{
-    uint8_t byte = 0x80;
-
-    *out = 0;
-    for (unsigned shift = 0; (byte & 0x80) != 0; shift += 7) {
-        if (shift >= VARINT_BITS)
-            return STATUS_INVALID;
-        TRY(reader_u8(in, &byte));
-        *out |= (uint64_t)(byte & 0x7f) << shift;
-    }
-    return STATUS_OK;
-}
 
 /* Finds the first field with that number. A varint goes to `*value`, and bytes to `*out`. */
 static enum status find_field(
@@ -38,10 +23,10 @@ static enum status find_field(
 
     for (unsigned i = 0; i < FIELDS_MAX; i++) {
         *out = BYTES_NONE;
-        TRY(read_varint(&in, &tag));
+        TRY(reader_varint(&in, &tag));
         if ((tag & 7) != WIRE_VARINT && (tag & 7) != WIRE_BYTES)
             return STATUS_INVALID;
-        TRY(read_varint(&in, value));
+        TRY(reader_varint(&in, value));
         if ((tag & 7) == WIRE_BYTES)
             TRY(reader_bytes(&in, (size_t)*value, out));
         if (tag >> 3 == number)
