@@ -56,11 +56,11 @@ bool claim_marks_read(const struct json_value *claims, const struct json_value *
 
     if ((strcmp(role, "meta") != 0 && strcmp(role, "storage") != 0) ||
         claim_use_mark(claim) != NULL || is_deleted(metadata) ||
-        strncmp(name, CLAIM_MARKS_PREFIX, strlen(CLAIM_MARKS_PREFIX)) != 0 ||
+        strncmp(name, CLAIM_USE_PREFIX, strlen(CLAIM_USE_PREFIX)) != 0 ||
         name[strspn(name, NAME_LETTERS)] != 0 || uid[strspn(uid, NAME_LETTERS)] != 0)
         return false;
     *out = (struct claim_mark){ .name = name,
-        .pod = name + strlen(CLAIM_MARKS_PREFIX),
+        .pod = name + strlen(CLAIM_USE_PREFIX),
         .uid = uid,
         .is_meta = strcmp(role, "meta") == 0,
         .is_new = is_after_a_mark(claims, json_get_text(metadata, "creationTimestamp", "")) };

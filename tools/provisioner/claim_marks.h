@@ -7,8 +7,6 @@
 
 #include "tools/admin/cluster/claim_use.h"
 
-#define CLAIM_MARKS_PREFIX "data-" /* the pod's name follows */
-
 struct claim_mark {
     const char *name, *pod, *uid; /* borrowed from the list */
     bool is_meta;

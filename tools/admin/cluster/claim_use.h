@@ -4,6 +4,7 @@
 #include "net/json.h"
 
 #define CLAIM_USE_ANNOTATION "tidemq/used-since"
+#define CLAIM_USE_PREFIX     "data-" /* of a node's claim; the pod's name follows */
 
 /* Returns NULL if the claim has no mark. */
 static inline const char *claim_use_mark(const struct json_value *claim)

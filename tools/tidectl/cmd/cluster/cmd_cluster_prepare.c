@@ -12,11 +12,13 @@
 #include "base/text.h"
 #include "net/address.h"
 #include "tools/admin/cluster/claim_use.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/first_node.h"
 #include "tools/tidectl/cmd/cluster/kubernetes.h"
 
-#define LOOK_MS 200u
+#define LOOK_MS    200u
+#define INSTALL_MS 600000u /* one installation creates all of its claims within this time */
 
 const struct admin_flag cmd_container_prepare_flags[] = {
     ADMIN_FLAG(TEXT, "data", "DIR", "data directory of this metadata node"),
@@ -33,6 +35,38 @@ const struct admin_flag cmd_container_prepare_flags[] = {
         TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
     { 0 },
 };
+
+/* Returns 0 if the time is unknown. */
+static uint64_t created_ms(const struct json_value *claim)
+{
+    const char *text = json_get_text(json_get(claim, "metadata"), "creationTimestamp", "");
+    struct message_from time;
+
+    return message_from_parse(text, 0, &time) == STATUS_OK && time.kind == MESSAGE_FROM_TIME
+               ? time.value
+               : 0;
+}
+
+/* Version 0.20 set no marks. Its claims are older than the one that has replaced a lost claim. */
+static bool has_used_claim(const struct json_value *claims, const char *node)
+{
+    uint64_t own_ms = 0, oldest_ms = UINT64_MAX;
+
+    for (size_t i = 0; i < json_count(claims); i++) {
+        const struct json_value *claim = json_at(claims, i);
+        const char *name = json_get_text(json_get(claim, "metadata"), "name", "");
+        uint64_t at_ms = created_ms(claim);
+
+        if (claim_use_mark(claim) != NULL)
+            return true;
+        if (strncmp(name, CLAIM_USE_PREFIX, strlen(CLAIM_USE_PREFIX)) != 0 || at_ms == 0)
+            continue;
+        if (strcmp(name + strlen(CLAIM_USE_PREFIX), node) == 0)
+            own_ms = at_ms;
+        oldest_ms = u64_min(oldest_ms, at_ms);
+    }
+    return own_ms != 0 && own_ms > oldest_ms + INSTALL_MS;
+}
 
 static int claims_check(struct admin *admin, const struct admin_args *args, bool *is_used)
 {
@@ -55,9 +89,7 @@ static int claims_check(struct admin *admin, const struct admin_args *args, bool
             "this flag must be a release's name, and needs --kubernetes and --account");
     int code = kubernetes_call(admin, &server,
         &(struct kubernetes_request){ "GET", "api/v1", path, NULL }, &http_status, &list);
-    const struct json_value *claims = json_get(list, "items");
-    for (size_t i = 0; i < json_count(claims); i++)
-        *is_used |= claim_use_mark(json_at(claims, i)) != NULL;
+    *is_used = has_used_claim(json_get(list, "items"), admin_args_text(args, "node", ""));
     json_release(list);
     if (code == ADMIN_DONE && http_status != 200)
         return tool_fail(
