@@ -82,12 +82,12 @@ download() {
 export NODE_OPTIONS="--import \"data:text/javascript,import net from 'node:net'; import tls from 'node:tls'; const { connect } = tls; \
 tls.connect = (...args) => { if (net.isIP(args[0].servername)) delete args[0].servername; return connect(...args); };\" ${NODE_OPTIONS:-}"
 
-node_client() { make_client node make_node "$1"/*.js "$1/package.json"; } # source folder
+node_client() { make_client node make_node "$1"/*.js "$1"/package{-lock,}.json; } # source folder
 make_node() {
-    local made=$1; shift
-    download node "${!#}" npm_install && ln -sfn "$have/node_modules" "$made/node_modules" && cp "$@" "$made/"
+    local made=$1 manifest=${!#}; shift
+    download node "${manifest%.json}-lock.json" npm_install && ln -sfn "$have/node_modules" "$made/node_modules" && cp "$@" "$made/"
 }
-npm_install() { npm install --no-audit --no-fund --no-package-lock; }
+npm_install() { cp "$manifest" . && npm ci --no-audit --no-fund; }
 
 java_client() { make_client java make_java "$1"/*.java "$1/pom.xml"; } # source folder
 make_java() { # for Java 25, or for the maven.compiler.release of the pom
@@ -108,10 +108,10 @@ make_python() {
 }
 python_venv() { python3 -m venv venv && venv/bin/pip install -q -r requirements.txt; }
 
-rust_client() { make_client rust make_rust "$1/Cargo.toml" "$1"/src/*.rs "$1"/src/bin/*.rs; } # source folder
+rust_client() { make_client rust make_rust "$1"/Cargo.{toml,lock} "$1"/src/*.rs "$1"/src/bin/*.rs; } # source folder
 make_rust() { # built in the shared folder, where the client's own crates are built already
-    mkdir -p "$downloads/rust" && rm -rf "$downloads/rust/src" && cp -r "$(dirname "$2")"/{Cargo.toml,src} "$downloads/rust/" &&
-        (cd "$downloads/rust" && cargo build) && cp "$downloads"/rust/target/debug/{e2e,load,agent} "$1/"
+    mkdir -p "$downloads/rust" && rm -rf "$downloads/rust/src" && cp -r "$(dirname "$2")"/{Cargo.toml,Cargo.lock,src} "$downloads/rust/" &&
+        (cd "$downloads/rust" && cargo build --locked) && cp "$downloads"/rust/target/debug/{e2e,load,agent} "$1/"
 }
 
 # No registry has the C++ client. TIDE_CPP_CLIENT names the prefix under which the user has installed it, such as /usr/local.
