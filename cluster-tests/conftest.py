@@ -11,8 +11,12 @@ from classic.agent import Agent as ClassicAgent
 from classic.case import Case
 from harness import clients
 from harness.cluster import TIDECTL, Cluster
+from harness.joined import Joined
 from harness.plugin import option
 from harness.ports import Ports
+from harness.processes import Process
+
+LOG_BYTES_MAX = 30 << 20
 
 
 def pytest_addoption(pluginmanager):
@@ -20,9 +24,28 @@ def pytest_addoption(pluginmanager):
 
 
 @pytest.fixture
-def is_full(request):
+def length(request):
+    """The run whose sizes apply: short, merge, subject or full."""
+    return option(request.config, "length")
+
+
+@pytest.fixture
+def is_full(length):
     """Whether this is the full run, in which a test may take minutes."""
-    return option(request.config, "length") == "full"
+    return length == "full"
+
+
+@pytest.fixture
+def slack(request, is_full):
+    """The factor of the product's time limits. Only the full run gives a test with the marker `timed` an idle machine."""
+    assert request.node.get_closest_marker("timed"), "A test that checks a time limit needs the marker `timed`."
+    return 1 if is_full else 10
+
+
+def copy_log(source, target):
+    """Leaves out sockets and large files, such as volumes."""
+    if Path(source).is_file() and Path(source).stat().st_size < LOG_BYTES_MAX:
+        shutil.copy2(source, target)
 
 
 @pytest.fixture
@@ -31,7 +54,7 @@ def folder(request, log):
     path, kept = Path(tempfile.mkdtemp(prefix="tidemq-")), log.with_suffix("")
     shutil.rmtree(kept, ignore_errors=True)
     yield path
-    shutil.copytree(path, kept, symlinks=True, ignore=shutil.ignore_patterns("data", "*.backup"))
+    shutil.copytree(path, kept, symlinks=True, ignore=shutil.ignore_patterns("data", "data.*", "*.backup"), copy_function=copy_log)
     if getattr(request.node, "has_failed", True):
         print(f"The nodes' data is kept in {path}.")
     else:
@@ -46,13 +69,35 @@ def cleanup(folder):
 
 
 @pytest.fixture
-def new_cluster(folder, cleanup):
+def new_ports(cleanup):
+    """Reserves a block of ports (harness/ports.py), and returns its first."""
+    return lambda: cleanup.enter_context(contextlib.closing(Ports())).base
+
+
+@pytest.fixture
+def spawn(folder, cleanup):
+    """Starts a program in the background, with the log NAME.log: spawn("sender", *cluster.command(...), env=cluster.environment())."""
+    def start(name, *words, **options):
+        process = Process(folder / f"{name}.log", *words, **{"cwd": folder, **options})
+        cleanup.callback(process.kill)
+        return process
+    return start
+
+
+@pytest.fixture
+def joined(folder, cleanup, new_ports):
+    """A cluster without nodes, which the test creates and joins as an operator does."""
+    return cleanup.enter_context(contextlib.closing(Joined(folder / "hosts", new_ports())))
+
+
+@pytest.fixture
+def new_cluster(folder, cleanup, new_ports):
     """Returns a cluster with its own ports. The test starts it."""
     assert TIDECTL.exists(), f"{TIDECTL} is not built. Run: tools/test build"
     numbers = itertools.count(1)
 
     def create():
-        cluster = Cluster(folder / f"cluster-{next(numbers)}", cleanup.enter_context(contextlib.closing(Ports())).base)
+        cluster = Cluster(folder / f"cluster-{next(numbers)}", new_ports())
         cleanup.callback(cluster.stop)
         return cluster
     return create

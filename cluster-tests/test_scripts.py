@@ -23,7 +23,7 @@ def parameter(script):
     groups = ["test"] if "short" in script.runs else ["check", "system", "clients", "bucket"]
     groups += ["deploy", "portable"] if "deploy" in script.subjects else []
     marks = [pytest.mark.subjects(*script.subjects), pytest.mark.setup(*groups), pytest.mark.builds(*script.builds.split()),
-             *(getattr(pytest.mark, run) for run in script.runs.split())]
+             pytest.mark.timed, *(getattr(pytest.mark, run) for run in script.runs.split())]
     return pytest.param(script, id=script.name, marks=marks)
 
 

@@ -1,19 +1,41 @@
 """Builds the programs that use the official clients. lib/lib.sh downloads and compiles them, once for all tests that need them."""
 import functools
 import shutil
-import subprocess
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from harness import processes
+from harness.processes import ROOT
+
+BUILT = ROOT / "build/clients"
 TOOLS = {"java": ("javac", "mvn"), "go": ("go",), "node": ("node", "npm"), "python": ("python3",), "rust": ("cargo",)}
 
 
-def build(language: str, command: str) -> None:
+@functools.cache
+def shell(command: str) -> str:
+    """Calls the functions of lib/lib.sh and lib/classic.sh, which must succeed, and returns what they print."""
+    script = f'root=$0; . "$root/cluster-tests/lib/lib.sh"; . "$root/cluster-tests/lib/classic.sh"; {command}'
+    return processes.run("bash", "-c", script, ROOT)
+
+
+def build(language: str, command: str) -> str:
     for tool in TOOLS[language]:
         assert shutil.which(tool), f"{tool} is not installed. Run: tools/setup clients"
-    script = f'root=$0; . "$root/cluster-tests/lib/lib.sh"; . "$root/cluster-tests/lib/classic.sh"; {command}'
-    done = subprocess.run(["bash", "-c", script, ROOT], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    assert done.returncode == 0, f"The client could not be built: {command}\n{done.stdout}"
+    return shell(command)
+
+
+def quick_java() -> list[str]:
+    """Returns the words that start a JVM for a classic client."""
+    return shell('echo "${quick_java[@]}"').split()
+
+
+def classic_jars(artifact: str, version: str) -> str:
+    """Returns the class path of org.apache.rocketmq:rocketmq-ARTIFACT."""
+    return build("java", f'classic_jars {artifact} {version} >&2 && echo "$jars"').strip()
+
+
+def node_environment() -> dict[str, str]:
+    """Returns the variables with which any script finds the official client for Node.js, and can use TLS."""
+    build_grpc("node")
+    return {"NODE_PATH": str(BUILT / "node/node_modules"), "NODE_OPTIONS": shell('printf %s "$NODE_OPTIONS"')}
 
 
 @functools.cache

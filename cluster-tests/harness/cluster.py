@@ -1,17 +1,17 @@
 """The one class for a local cluster of real processes. The fixtures `cluster` and `new_cluster` of conftest.py create and stop it."""
 import json
-import os
-import subprocess
-from pathlib import Path
 
 from classic import wire
 
-TIDECTL = Path(__file__).resolve().parents[2] / "build/bin/tidectl"
+from harness import processes
+from harness.tidectl import Tidectl, read_metrics
+
+TIDECTL = processes.BIN / "tidectl"
 
 
-class Cluster:
+class Cluster(Tidectl):
     def __init__(self, folder, port_base):
-        self.folder, self.port_base, self.keys = folder, port_base, None
+        self.folder, self.port_base, self.programs, self.keys, self.mounts = folder, port_base, TIDECTL.parent, None, []
 
     def start(self, settings, *flags):
         """`settings` are those of the compute nodes, unless a name begins with its role. `flags` go to `tidectl dev up`."""
@@ -22,26 +22,13 @@ class Cluster:
         self.keys = client["accessKey"], client["secretKey"]
 
     def stop(self):
-        subprocess.run([TIDECTL, "dev", "down", "--dir", self.folder], capture_output=True, check=False)
+        self.attempt("dev", "down")
+        while self.mounts:
+            processes.attempt("umount", "--lazy", self.mounts.pop())
 
     def environment(self):
         """Returns the variables with which tidectl talks to this cluster."""
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMQ_")}
-        return {**environment, "TIDEMQ_CONFIG": str(self.folder.with_suffix(".toml")), "TIDEMQ_DIR": str(self.folder)}
-
-    def attempt(self, *words):
-        """Runs tidectl, which may fail. Returns a CompletedProcess."""
-        return subprocess.run([TIDECTL, *map(str, words), "--dir", self.folder, "--timeout", "120s"], env=self.environment(),
-                              stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-
-    def run(self, *words):
-        """Runs tidectl, which must succeed, and returns its output."""
-        done = self.attempt(*words)
-        assert done.returncode == 0, f"tidectl {' '.join(map(str, words))}: {done.stderr}"
-        return done.stdout
-
-    def query(self, *words):
-        return json.loads(self.run(*words, "-o", "json"))
+        return {**processes.plain_environment(), "TIDEMQ_CONFIG": str(self.folder.with_suffix(".toml")), "TIDEMQ_DIR": str(self.folder)}
 
     def add_user(self, name, *flags):
         secret = self.folder.parent / f"{name}.secret"
@@ -52,8 +39,46 @@ class Cluster:
     def nodes(self):
         return {node["name"]: node for node in json.loads((self.folder / "cluster.json").read_text())["nodes"]}
 
-    def address(self, node="compute-1"):
-        return self.nodes()[node]["grpc"]
+    def names(self, role):
+        return [name for name, node in self.nodes().items() if node["role"] == role]
+
+    def address(self, node="compute-1", port="grpc"):
+        """`port` is grpc, rpc, http or raft."""
+        return self.nodes()[node][port]
+
+    def pid(self, node):
+        return self.nodes()[node]["pid"]
+
+    def kill_node(self, node, signal="KILL"):
+        self.run("dev", "kill", node, "--signal", signal)
+
+    def start_node(self, node):
+        self.run("dev", "start", node)
+
+    def log(self, node):
+        return (self.folder / node / "log").read_text(errors="replace")
+
+    def metrics(self, node):
+        return read_metrics(self.address(node, "http"))
+
+    def metric_sum(self, role, name, *labels):
+        """Adds the samples of that name which have all the labels, such as 'group="g"'. All nodes of the role must be running."""
+        return sum(value for node in self.names(role) for sample, value in self.metrics(node).items()
+                   if sample.partition("{")[0] == name and all(label in sample for label in labels))
+
+    def limit_disk(self, node, size):
+        """Moves a node's data to an ext4 file system of its own, such as of 512M, and returns the data's folder. This needs root."""
+        data, kept = self.folder / node / "data", self.folder / node / "data.image"
+        kept.mkdir()
+        self.kill_node(node, "TERM")
+        data.rename(kept / "before")
+        data.mkdir()
+        processes.run("mkfs.ext4", "-q", "-m", 0, kept / "ext4", size)
+        processes.run("mount", "-o", "loop", kept / "ext4", data)
+        self.mounts.append(data)
+        processes.run("cp", "-a", f"{kept}/before/.", data)
+        self.start_node(node)
+        return data
 
     def owners(self):
         """Returns the names of the compute nodes that own a shard."""

@@ -57,7 +57,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         raise pytest.UsageError(f"Each of these names belongs to several tests: {' '.join(repeated)}")
     is_full = option(config, "length") == "full"
     for item in items:
-        if item.originalname == "test_script" and (is_full or any(map(item.get_closest_marker, ("alone", "slow")))):
+        if not item.get_closest_marker("timeout") and (is_full or any(map(item.get_closest_marker, ("alone", "slow")))):
             # The whole fault test takes longer than a job, and limits each of its scenarios itself.
             item.add_marker(pytest.mark.timeout(0 if name_of(item) == "chaos-all" else LONG_SECONDS))
 
@@ -70,7 +70,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         say("test", name=name_of(item), key=item.nodeid, labels=sorted(markers.intersection(RUN_MARKERS)),
             subjects=arguments_of(item, "subjects") or item.path.relative_to(ROOT / "cluster-tests").parts[:-1],
             builds=arguments_of(item, "builds"), groups=arguments_of(item, "setup"), is_alone="alone" in markers,
-            is_script=item.originalname == "test_script")
+            is_timed="timed" in markers)
 
 
 @pytest.fixture(autouse=True)

@@ -47,7 +47,7 @@ class Test:
     presets: tuple[str, ...]  # the builds that it needs; the first one is its own
     groups: tuple[str, ...] = ()  # of tools/setup
     is_alone: bool = False
-    is_script: bool = False
+    is_timed: bool = False
     pattern: str = ""  # selects tests inside a Criterion program
 
     def is_in(self, run: str) -> bool:
@@ -92,7 +92,7 @@ def pytest_tests() -> Iterator[Test]:
         if line.startswith("@test "):
             test = json.loads(line.removeprefix("@test "))
             yield Test(test["name"], "pytest", test["key"], frozenset(test["labels"]), tuple(test["subjects"]), ("dev", *test["builds"]),
-                       tuple(test["groups"]), test["is_alone"], test["is_script"])
+                       tuple(test["groups"]), test["is_alone"], test["is_timed"])
 
 
 def criterion_tests(programs: Sequence[Test]) -> Iterator[Test]:

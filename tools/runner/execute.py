@@ -111,9 +111,9 @@ class Execution:
         needed |= {"dev"} & {test.presets[0] for test in tests}
         if not all(self.build(preset, tests) for preset in sorted(needed)):
             return
-        # The full run enforces time limits, so nothing runs beside its scripts.
+        # The full run enforces time limits, so nothing runs beside the tests that check them.
         is_strict = self.length == "full"
-        alone = [test for test in tests if test.is_alone or is_strict and test.is_script]
+        alone = [test for test in tests if test.is_alone or is_strict and test.is_timed]
         together = [test for test in tests if test.tool == "pytest" and test not in alone]
         lanes: list[Callable[[], None]] = [lambda: self.computing(tests), lambda: self.pytest(together, WORKERS)]
         pool = ThreadPoolExecutor(1 if is_strict else len(lanes))  # An interruption must not wait for its threads.
