@@ -162,8 +162,12 @@ spec:
             secretName: {{ $name }}-tokens
             defaultMode: 0440
             {{- if ne $role "meta" }}
-            # Its own role's alone. The pod begins once that is there.
+            # Its own role's alone. A compute pod begins once that is there.
             items: [{key: {{ $role }}, path: {{ $role }}}]
+            {{- end }}
+            {{- if eq $role "storage" }}
+            # A node that has joined needs no token. After a reinstall, the voters may need its report before they can issue one.
+            optional: true
             {{- end }}
         {{- if and $bucketVolume (not $isCompute) }}
         {{- $bucketVolume | nindent 8 }}
