@@ -56,7 +56,7 @@ async function take(consumer, count) {
 
 async function topics() {
   for (const type of ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION'])
-    await expect(type, 'DescribeTopicStatus', { topic: { name: `binary-${type}` }, deploymentName: 'shop' },
+    await expect(type, 'DescribeTopicStatus', { topic: { name: `json-${type}` }, deploymentName: 'shop' },
       answer => answer.topicMessageType === type && answer.createTimestamp.seconds > 1e9);
   await expect("another instance's own", 'DescribeTopicStatus', { topic }, answer => answer.topicMessageType === 'DELAY', 'neighbour');
   await refused("another instance's name", 'DescribeTopicStatus', { topic, deploymentName: 'shop' }, 'FORBIDDEN', /"default"/, 'neighbour');
