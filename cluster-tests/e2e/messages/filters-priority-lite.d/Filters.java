@@ -1,6 +1,6 @@
 // The official Java client, unchanged: SQL92 filters, PRIORITY messages and lite topics.
 // That something does not come is shown by a later message that does.
-// usage: java Filters ENDPOINT ACCESS_KEY SECRET_KEY [PROGRAM THAT KILLS THE OWNERS]
+// usage: java Filters ENDPOINT ACCESS_KEY SECRET_KEY PART [COMMAND THAT KILLS THE OWNERS...]
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -85,9 +85,9 @@ public final class Filters {
 
     // ---- SQL92
 
-    static void sendOrders(String topic) throws Exception {
+    static void sendOrders() throws Exception {
         for (int n = 0; n < 60; n++) {
-            MessageBuilder builder = message(topic, n).setTag(n % 2 == 0 ? "even" : "odd").setKeys("k" + n, "all")
+            MessageBuilder builder = message("sql", n).setTag(n % 2 == 0 ? "even" : "odd").setKeys("k" + n, "all")
                 .addProperty("n", "" + n).addProperty("price", n + ".5").addProperty("vip", "" + (n % 5 == 0));
             if (n % 3 != 0) builder.addProperty("region", n % 3 == 1 ? "Hangzhou" : "Xi'an");
             producer.send(builder.build());
@@ -100,7 +100,7 @@ public final class Filters {
         cases.put("TAGS IN ('odd') and (n between 10 and 19 or vip = TRUE)", n -> n % 2 == 1 && (n / 10 == 1 || n % 5 == 0));
         cases.put("region <> 'Hangzhou' OR KEYS STARTSWITH 'k3 '", n -> n % 3 == 2 || n == 3);
         cases.put("n < 2 OR region > 1 OR n = 4 OR n = 6", n -> n < 2 || n == 6);
-        sendOrders("sql");
+        sendOrders();
         int index = 0;
         for (Map.Entry<String, IntPredicate> one : cases.entrySet()) {
             Set<Integer> wanted = new TreeSet<>(), got = new TreeSet<>();
@@ -119,11 +119,11 @@ public final class Filters {
     static void sqlPush() throws Exception {
         Map<Integer, Integer> attempts = new ConcurrentHashMap<>();
         PushConsumer consumer = PROVIDER.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup("quick")
-                .setSubscriptionExpressions(sql("sql-push", "n >= 55")).setMessageListener(view -> {
+                .setSubscriptionExpressions(sql("sql", "n >= 55")).setMessageListener(view -> {
                     attempts.merge(number(view), view.getDeliveryAttempt(), Math::max);
                     return number(view) == 59 && view.getDeliveryAttempt() == 1 ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
                 }).build();
-        sendOrders("sql-push");
+        sendOrders();
         until("five, and the last again", () -> attempts.size() >= 5 && attempts.getOrDefault(59, 0) >= 2);
         same(new ArrayList<>(new TreeSet<>(attempts.keySet())), range(55, 60));
     }
@@ -244,12 +244,12 @@ public final class Filters {
 
     // A shard of this cluster takes 20 lite topics and 20 subscriptions.
     static void liteQuotas() throws Exception {
+        for (int k = 0; k < 12; k++) sendLite("lite", "session-" + k, 0, 1);
         refused(() -> { for (int i = 0; i <= 80; i++) sendLite("lite", "s" + i, 0, 1); }, "42901", "--lite-ttl");
         refused(() -> {
             for (int i = 0; i <= 6; i++) {
                 LitePushConsumer consumer = lite("lite", "crowd", new Heard());
-                for (String name : new String[] { "early", "busy", "moving", "nobodys" }) consumer.subscribeLite(name);
-                for (int k = 0; k < 8; k++) consumer.subscribeLite("session-" + k);
+                for (int k = 0; k < 12; k++) consumer.subscribeLite("session-" + k);
             }
         }, "42902");
     }
@@ -270,7 +270,7 @@ public final class Filters {
         });
     }
 
-    static void liteThroughFailover(String killer) throws Exception {
+    static void liteThroughFailover(List<String> killer) throws Exception {
         Heard heard = new Heard();
         LitePushConsumer consumer = lite("lite", "survivors", heard);
         for (int i = 0; i < 4; i++) consumer.subscribeLite("lasting-" + i);
@@ -287,35 +287,34 @@ public final class Filters {
         for (int i = 0; i < 4; i++) heard.expect("lasting-" + i, 0, 30);
     }
 
-    static Thread check(String name, Step step) {
-        Thread thread = new Thread(() -> {
-            try {
-                step.run();
-                System.out.println("ok - " + name);
-            } catch (Throwable thrown) {
-                System.out.println("not ok - " + name + ": " + thrown);
-            }
-        });
-        thread.start();
-        return thread;
+    static void check(String name, Step step) {
+        try {
+            step.run();
+            System.out.println("ok - " + name);
+        } catch (Throwable thrown) {
+            System.out.println("not ok - " + name + ": " + thrown);
+        }
     }
 
     public static void main(String[] args) throws Exception {
         config = ClientConfiguration.newBuilder().setEndpoints(args[0]).setRequestTimeout(Duration.ofSeconds(60))
             .setCredentialProvider(new StaticSessionCredentialsProvider(args[1], args[2])).build();
-        producer = PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics("sql", "sql-push", "priority", "lite", "brief").build();
-        // One after the other: while a client of this JVM closes, one that starts may stand for longer than its handshake may take.
-        check("SQL92: each expression gives exactly its messages", Filters::sqlExactSets).join();
-        check("SQL92: a push consumer gets what matches, and what failed again", Filters::sqlPush).join();
-        check("SQL92: LIKE, arithmetic, a function, 1,000 levels and 64 KB are 40010 with a sentence", Filters::sqlRefused).join();
-        check("PRIORITY: all come with their priority, and within a shard the highest first", Filters::priority).join();
-        check("LITE: each client gets its lite topics in order, and no other", Filters::liteSelective).join();
-        check("LITE: in an exclusive group the newer subscriber takes over, and the older is told", Filters::liteExclusive).join();
-        check("LITE: what fails stays first, until it succeeds or is a dead letter", Filters::liteRetried).join();
-        check("LITE: a bad name, a plain consumer and a plain topic are refused", Filters::liteRefused).join();
-        if (args.length > 3) check("LITE: what gets no message for its TTL expires", Filters::liteExpires).join();
-        if (args.length > 3) check("LITE: subscriptions and order outlast their owners", () -> liteThroughFailover(args[3])).join();
-        check("LITE: beyond the quotas 42901 and 42902", Filters::liteQuotas).join();
+        producer = PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics("sql", "priority", "lite", "brief").build();
+        switch (args[3]) {
+            case "sql_sets" -> check("each expression gives exactly its messages", Filters::sqlExactSets);
+            case "sql_push" -> check("a push consumer gets what matches, and what failed again", Filters::sqlPush);
+            case "sql_refused" -> check("LIKE, arithmetic, a function, 1,000 levels and 64 KB are 40010", Filters::sqlRefused);
+            case "priority" -> check("all come with their priority, and within a shard the highest first", Filters::priority);
+            case "lite_selective" -> check("each client gets its lite topics in order, and no other", Filters::liteSelective);
+            case "lite_exclusive" -> check("the newer subscriber takes over, and the older is told", Filters::liteExclusive);
+            case "lite_retried" -> check("what fails stays first, until it succeeds or is a dead letter", Filters::liteRetried);
+            case "lite_refused" -> check("a bad name, a plain consumer and a plain topic are refused", Filters::liteRefused);
+            case "lite_quotas" -> check("beyond the quotas come 42901 and 42902", Filters::liteQuotas);
+            case "lite_expires" -> check("what gets no message for its TTL expires", Filters::liteExpires);
+            case "lite_failover" -> check("subscriptions and order outlast their owners",
+                () -> liteThroughFailover(List.of(args).subList(4, args.length)));
+            default -> System.out.println("not ok - there is no part " + args[3]);
+        }
         Runtime.getRuntime().halt(0); // push consumers were left open: each would wait 20 s for its polls
     }
 }
