@@ -149,7 +149,8 @@ static void attackers_open(struct program *program)
         env_connect(
             program->env, &attacker->req, &program->address, &attacker->stream, on_connected);
     }
-    program->opening_left = u64_min(program->opening_left, program->config.opening);
+    program->opening_left =
+        u64_min(program->opening_left, u64_max(program->config.opening, TICKS_IN_A_SECOND));
 }
 
 /* Its part of this tick's bytes. */
