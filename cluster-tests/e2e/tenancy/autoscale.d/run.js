@@ -1,10 +1,9 @@
 'use strict';
-// The parts of cluster-tests/e2e/tenancy/autoscale. usage: node run.js ROOT CLUSTER_DIR short 1 rules|timed
+// Runs one case of cluster-tests/e2e/tenancy/test_autoscale.py. The arguments are those of quotas.d/run.js.
 const fs = require('fs');
 const {get} = require('http');
-const net = require('net');
 const {text} = require('stream/consumers');
-const {dir, part, sleep, tidectl, must, ask, until, Tenant, steadily} = require('../quotas.d/rig');
+const {dir, part, partArguments, sleep, must, ask, until, Tenant, steadily} = require('../quotas.d/rig');
 
 const check = (what, holds, found = '') => console.log(holds ? `ok - autoscale: ${what}` : `not ok - autoscale: ${what}: ${JSON.stringify(found)}`);
 const named = (nodes, state) => nodes.filter(node => node.state === state).map(node => node.name).join();
@@ -46,7 +45,6 @@ async function tide() {
   const after = await places(), status = await ask('cluster status');
   check('no stored byte moved', status.storageBytesMoved === 0 && [...before].every(([key, nodes]) => (after.get(key) ?? nodes) === nodes), status);
   check('at low tide two processes have ended', /^\d+,0,0$/.test(await pids()), await pids());
-  await must('instance delete shop --yes');
 }
 
 // Producers alone: 3,600 units a second need a threshold of 7,200.
@@ -56,10 +54,10 @@ async function stopped(name, flags, units, by, threshold) {
   check(`a scale-out that ${by} stops says so, at what the nodes carry`,
     now.current === threshold && now.state === 'scaling-out' && now.history.some(one => one.reason.includes(by)), now);
   await until('its sentence', () => load.refusal, text => /waits for compute nodes/.test(text));
-  return {tenant, load, end: () => load.stop().then(() => must(`instance delete ${name} --yes`))};
+  return {tenant, load};
 }
 
-async function thresholds() {
+async function provisionerDies() {
   const {provisioner} = await ask('dev status');
   process.kill(provisioner, 'SIGSTOP');
   const late = await stopped('late', '--reserved 1000', 180, 'provisioner', 4000);
@@ -67,9 +65,6 @@ async function thresholds() {
   const now = await until('the threshold', () => late.tenant.capacity(), found => found.current >= 8000 && found.nodes >= 2);
   check(
     'a provisioner that died is started again, and the threshold rises with the nodes', late.load.errors.length === 0, [now, late.load.errors[0]]);
-  await late.end();
-  await (await stopped('narrow', '--reserved 1000 --shards 1', 180, 'maxNodes', 4000)).end();
-  await (await stopped('large', '--reserved 2000', 500, 'max-compute', 12000)).end();
 }
 
 async function dedicated() {
@@ -89,35 +84,6 @@ async function dedicated() {
   check('the shared node serves it until its own is back', woken.passed > 0 && woken.errors.length === 0, woken.errors[0]);
   await must('instance delete bank --yes');
   await until('its node to go', () => ask('compute capacity'), now => now.wanted === 1 && now.nodes === 1);
-}
-
-async function flags() {
-  const refused = async (line, code, text) => {
-    const answer = await tidectl(`dev up --detach ${line}`);
-    check(`dev up ${line}: exit ${code}`, answer.code === code && answer.err.includes(text), answer);
-  };
-  await refused('--elastic --max-compute 3', 0, 'already running');
-  await refused('--elastic --max-compute 4', 5, '--max-compute');
-  await must('dev down');
-  await refused('--max-compute 2', 2, 'requires --elastic');
-  await refused('--elastic --max-compute 0', 2, '1 to 10');
-  await refused('--elastic --compute 3 --max-compute 2', 2, '3 to 10');
-  await refused('--elastic --node-tps 0', 2, '--node-tps');
-}
-
-// Nodes that leave with `dev down` are not replaced by further ones. One whose port is taken, and that nobody needs, stops nothing.
-async function resumed() {
-  const known = JSON.parse(fs.readFileSync(`${dir}/cluster.json`)).nodes, {grpc} = known.find(node => node.name === 'compute-3');
-  const holder = net.createServer().listen(Number(grpc.split(':')[1]), '127.0.0.1');
-  await must('dev up --detach --elastic --compute 2');
-  await until('two nodes', () => ask('compute capacity'), now => now.wanted === 2 && now.nodes === 2);
-  await must('dev down');
-  await must('dev up --detach --elastic');
-  await sleep(1500);
-  const {minCompute, maxCompute, nodeTps, nodes} = JSON.parse(fs.readFileSync(`${dir}/cluster.json`)), running = await pids();
-  check('a resumed cluster has its bounds, and no further nodes',
-    [minCompute, maxCompute, nodeTps].join() === '2,3,4000' && nodes.length === known.length && /^[1-9]\d*,[1-9]\d*(,0)+$/.test(running), running);
-  holder.close();
 }
 
 // Until the node has admitted a send to a shard of its own, and all sends that were under way then are acknowledged.
@@ -154,14 +120,8 @@ async function timed() {
   console.log(`# from the decision to the first acknowledgement: median ${median} ms, of ${times.join(' ')}`);
   check('no error and no refusal', loads.every(load => load.errors.length + load.refused === 0), loads.flatMap(load => load.errors)[0]);
   check('no stored byte moved', (await ask('cluster status')).storageBytesMoved === 0);
-  if (process.env.TIDE_GOALS === 'list' && median > 300) console.log(`goal missed - ${median} ms to the first acknowledgement, at most 300`);
-  else if (process.env.TIDE_GATES === '1') check('within 300 ms', median <= 300, median);
+  if (median > 300) console.log(`goal missed - ${median} ms to the first acknowledgement, at most 300`);
 }
 
-(async () => {
-  for (const one of part === 'timed' ? [timed] : [tide, thresholds, dedicated, flags, resumed]) await one();
-})()
-  .then(() => process.exit(0), error => {
-    console.log(error.stack);
-    process.exit(1);
-  }); // the clients' timers know no end
+// The clients' timers would keep the process alive.
+({tide, stopped, provisionerDies, dedicated, timed})[part](...partArguments).then(() => process.exit(0));

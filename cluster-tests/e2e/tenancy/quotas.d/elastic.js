@@ -1,5 +1,5 @@
 'use strict';
-// Cases of cluster-tests/e2e/tenancy/quotas in which the threshold moves. E1 to E16 name the test vectors.
+// Cases of test_quotas.py in which the threshold moves. E1 to E16 name the test vectors.
 const { speed, sleep, secondOf, must, ask, until, Tenant, steadily } = require('./rig');
 const { check, checkEqual, checkPaced, checkTime, changesOf, checkHistory, checkBelowThreshold } = require('./judge');
 
@@ -30,10 +30,10 @@ async function climbs() {
   checkTime('E16: and no longer', tookMs.every(ms => ms === inSeconds(SCALE_OUT_MS)), tookMs);
   checkBelowThreshold('E16', seconds, capacity, load.units);
   checkEqual('E16: the excess is refused, and nothing else fails', [load.refused > 0, load.errors], [true, []]);
-  return { tenant, load };
+  await leaderDies(tenant, load);
 }
 
-async function leaderDies({ tenant, load }) {
+async function leaderDies(tenant, load) {
   const before = await tenant.reaches(300000), { leader } = await ask('cluster status');
   await must(`dev kill ${leader}`);
   await until('a second under the next leader', () => ask(`instance usage ${tenant.name}`), ({ seconds }) => seconds.length > 0);
@@ -101,4 +101,4 @@ async function producersAlone() {
   checkTime('instant: they are throttled in four seconds at most', refusing <= 4, refusing);
 }
 
-module.exports = { climbs, leaderDies, reservationChanges, falls, producersAlone };
+module.exports = { climbs, reservationChanges, falls, producersAlone };

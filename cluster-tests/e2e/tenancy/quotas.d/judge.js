@@ -1,5 +1,5 @@
 'use strict';
-// The verdicts of cluster-tests/e2e/tenancy/quotas. `check` holds on any machine; `checkPaced` and `checkTime` need one that keeps pace.
+// The verdicts of test_quotas.py. `check` holds on any machine; `checkPaced` and `checkTime` need one that keeps pace.
 const { secondOf } = require('./rig');
 
 const isStrict = process.env.TIDE_GATES === '1';

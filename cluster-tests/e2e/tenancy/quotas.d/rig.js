@@ -1,10 +1,10 @@
 'use strict';
-// What the cases of cluster-tests/e2e/tenancy/quotas work with: instances by tidectl, and loads by the official Node client. A send has one attempt, so that
+// The instances and loads of the tests of quotas and autoscaling. The official Node client makes one attempt for each send, so that
 // client and server count the same, and no refusal is hidden by a retry.
 const { execFile } = require('child_process');
 const fs = require('fs');
 const path = require('path');
-const [root, dir, form, speed, part] = process.argv.slice(2);
+const [root, dir, form, speed, part, ...words] = process.argv.slice(2);
 const cluster = JSON.parse(fs.readFileSync(`${dir}/client.json`, 'utf8'));
 process.env.GRPC_DEFAULT_SSL_ROOTS_FILE_PATH = path.resolve(dir, cluster.ca);
 const { Producer, SimpleConsumer } = require('rocketmq-client-nodejs');
@@ -19,7 +19,6 @@ const secondOf = ms => Math.floor(ms / 1000);
 
 const children = new Set();
 process.on('exit', () => children.forEach(child => child.kill()));
-process.on('SIGTERM', () => process.exit(1));
 const run = (program, args, options = {}) => new Promise(done => {
   const child = execFile(program, args.map(String), { timeout: 2 * PATIENCE_MS, maxBuffer: 1 << 26, ...options }, (error, out, err) => {
     children.delete(child);
@@ -172,5 +171,6 @@ async function inBursts(load, send) {
 }
 
 module.exports = {
-  root, dir, form, part, speed: Number(speed), UNIT_BYTES, THROTTLED, sleep, secondOf, run, tidectl, must, ask, until, Tenant, steadily, spread, inBursts,
+  root, dir, form, part, partArguments: words.map(word => JSON.parse(word)), speed: Number(speed), UNIT_BYTES, THROTTLED,
+  sleep, secondOf, run, tidectl, must, ask, until, Tenant, steadily, spread, inBursts,
 };

@@ -1,6 +1,5 @@
 'use strict';
-// Cases of cluster-tests/e2e/tenancy/quotas in which the threshold stands still. T1 to T11 name the test vectors, with the same units in fewer
-// messages.
+// Cases of test_quotas.py in which the threshold stands still. T1 to T11 name the test vectors, with the same units in fewer messages.
 const fs = require('fs');
 const { root, dir, form, UNIT_BYTES, THROTTLED, sleep, secondOf, run, tidectl, must, ask, until, Tenant, steadily, spread, inBursts } = require('./rig');
 const { sum, check, checkEqual, checkPaced, during, isPaced, lateUnits, checkAtMost, checkAtLeast, checkThrottled, checkSlowed } = require('./judge');
@@ -60,7 +59,8 @@ async function ratio(name, flags, sendTps, receiveTps) {
 }
 
 // 20,000 of 25,000 sends a second. With a consumer that is T1: 40,000 TPS.
-async function fourFifths(name, pace, hasConsumer) {
+async function fourFifths(name, hasConsumer) {
+  const pace = { spread, inBursts }[name];
   const tenant = await Tenant.create(pace.name.toLowerCase(), '--mode cumulative --max-tps 50000');
   const consumer = hasConsumer && await tenant.consume('all', 1000);
   const load = await (await tenant.produce(pace, 1000, 20)).lasts(SECONDS);
