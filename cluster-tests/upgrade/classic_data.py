@@ -2,12 +2,14 @@
 `store` creates them and returns their list, and `check` compares an opened fixture with that list."""
 import json
 import struct
-import time
 import zlib
 from typing import Any
 
-import cluster
 from classic import wire
+from harness.wait import wait_until
+
+from upgrade.cluster import Cluster
+from upgrade.fixture import Checks, assert_kept
 
 FORMAT = 14
 INSTANCE, TOPIC, GROUP, BROKER = "archive", "old|style%1", "veteran", "broker-a"
@@ -32,8 +34,7 @@ def connect(client: str, keys: list[str] | None = None) -> wire.Connection:
 
 def call(connection: wire.Connection, code: int, body: bytes = b"", **fields: object) -> Any:
     response = connection.call(code, body, **fields)
-    if response is None or response["code"] != 0:
-        raise cluster.Refused(f"classic request {code} {fields}: {response}")
+    assert response and response["code"] == 0, f"classic request {code} {fields}: {response}"
     return response
 
 
@@ -81,69 +82,47 @@ def store_messages(connection: wire.Connection) -> dict[str, list[Message]]:
     first, second = pull(connection, TOPIC)[:2]
     call(connection, wire.SEND_BACK, offset=first["place"], group=GROUP, delayLevel=1, originTopic=TOPIC)
     call(connection, wire.SEND_BACK, offset=second["place"], group=GROUP, delayLevel=-1, originTopic=TOPIC)
-    for _ in range(120):  # The retry waits for one second.
-        found = {topic: pull(connection, topic) for topic in (TOPIC, RETRIES, DEAD_LETTERS)}
-        if [len(messages) for messages in found.values()] == [6, 1, 1]:
-            return found
-        time.sleep(0.5)
-    raise cluster.Refused(f"the classic messages are incomplete: {found}")
+    counts = {TOPIC: 6, RETRIES: 1, DEAD_LETTERS: 1}  # The retry waits for one second.
+    wait_until(lambda: all(len(pull(connection, topic)) == counts[topic] for topic in counts), "the classic messages are incomplete")
+    return {topic: pull(connection, topic) for topic in counts}
 
 
-def store(opened: cluster.Cluster, client: str) -> dict[str, Any]:
+def store(opened: Cluster, client: str) -> dict[str, Any]:
     """Stores everything but the member and its lock."""
     here = ("--instance", INSTANCE)
-    opened.do("instance", "update", INSTANCE, "--broker-name", BROKER)
-    opened.do("instance", "update", "shop", "--auto-create-topics", "true")
-    opened.do("topic", "create", TOPIC, "--type", "mixed", "--queues", str(QUEUES), *here)
-    opened.do("group", "create", GROUP, *here)
-    opened.do("user", "create", "keyless", "--from", "192.0.2.0/24", *here)
-    secret = opened.ask("user", "create", "limited", *here)["secretKey"]
+    opened.run("instance", "update", INSTANCE, "--broker-name", BROKER)
+    opened.run("instance", "update", "shop", "--auto-create-topics", "true")
+    opened.run("topic", "create", TOPIC, "--type", "mixed", "--queues", str(QUEUES), *here)
+    opened.run("group", "create", GROUP, *here)
+    opened.run("user", "create", "keyless", "--from", "192.0.2.0/24", *here)
+    secret = opened.query("user", "create", "limited", *here)["secretKey"]
     for rule in RULES:
-        opened.do("acl", "grant", "limited", *rule, *here)
+        opened.run("acl", "grant", "limited", *rule, *here)
     offsets = [2, 1]
     with connect(client) as connection:
         messages = store_messages(connection)
         for queue, offset in enumerate(offsets):
             call(connection, wire.COMMIT_OFFSET, consumerGroup=GROUP, topic=TOPIC, queueId=queue, commitOffset=offset)
-    return {"messages": messages, "offsets": offsets, "keys": ["limited", secret], "rules": opened.ask("acl", "list", *here)}
+    return {"messages": messages, "offsets": offsets, "keys": ["limited", secret], "rules": opened.query("acl", "list", *here)}
 
 
 def join(client: str) -> wire.Connection:
     """Returns the connection of a member that holds a lock. It has to stay open until the cluster is killed."""
     connection = connect(client)
-    if not lock(connection, HOLDER):
-        raise cluster.Refused("the queue's lock was not granted")
+    assert lock(connection, HOLDER), "the queue's lock was not granted"
     return connection
 
 
-def check(checks: Any, difference: Any) -> None:
-    """Runs the checks of a fixture.Checks. A list of an earlier format has none."""
-    if "classic" not in checks.wanted:
-        return
-    wanted, client = checks.wanted["classic"], checks.clients[INSTANCE]
-
-    def messages() -> tuple[str, str | None]:
-        with connect(client) as connection:
-            found = {topic: pull(connection, topic) for topic in wanted["messages"]}
-        return "a classic consumer pulls the same messages, retries and dead letters", difference(wanted["messages"], found)
-
-    def offsets() -> tuple[str, str | None]:
-        with connect(client) as connection:
-            found = [int(call(connection, wire.QUERY_OFFSET, consumerGroup=GROUP, topic=TOPIC, queueId=queue)["extFields"]["offset"])
-                     for queue in range(QUEUES)]
-        return "a classic group has its offsets", difference(wanted["offsets"], found)
-
-    def locks() -> tuple[str, str | None]:
-        """The stored lock may have expired by now, so its holder asks first."""
-        with connect(client) as holder, connect(client) as rival:
-            found = [lock(holder, HOLDER), lock(rival, RIVAL)]
-        return "the stored member renews its lock, and another member is refused", difference([True, False], found)
-
-    def rules() -> tuple[str, str | None]:
-        with connect(client, wanted["keys"]) as connection:
-            codes = [connection.call(wire.SEND, b"x", **send_fields(topic))["code"] for topic in ("orders", "notes", "files")]
-            found = [checks.cluster.ask("acl", "list", "--instance", INSTANCE), codes, len(pull(connection, TOPIC))]
-        expected = [wanted["rules"], [NO_PERMISSION] * 3, len(wanted["messages"][TOPIC])]
-        return "access rules still allow and deny", difference(expected, found)
-
-    checks.each(lambda look: look(), [messages, offsets, locks, rules])
+def check(checks: Checks, wanted: Any) -> None:
+    client = checks.clients[INSTANCE]
+    with connect(client) as connection:
+        assert_kept(wanted["messages"], {topic: pull(connection, topic) for topic in wanted["messages"]})
+        answers = [call(connection, wire.QUERY_OFFSET, consumerGroup=GROUP, topic=TOPIC, queueId=queue) for queue in range(QUEUES)]
+        assert_kept(wanted["offsets"], [int(answer["extFields"]["offset"]) for answer in answers])
+    with connect(client) as holder, connect(client) as rival:  # The stored lock may have expired by now, so its holder asks first.
+        assert_kept([True, False], [lock(holder, HOLDER), lock(rival, RIVAL)])
+    assert_kept(wanted["rules"], checks.cluster.query("acl", "list", "--instance", INSTANCE))
+    with connect(client, wanted["keys"]) as connection:
+        for topic in ("orders", "notes", "files"):
+            assert_kept(NO_PERMISSION, connection.call(wire.SEND, b"x", **send_fields(topic))["code"], topic)
+        assert_kept(len(wanted["messages"][TOPIC]), len(pull(connection, TOPIC)))

@@ -1,6 +1,6 @@
 """The items of the interface that a small cluster does not show: the API's routes, the JSON of every command and route, and all metrics.
 
-They come from descriptions that other tests hold equal to the product. `outputs` checks the recordings, tools/api/tests/openapi the
+They come from descriptions that other tests hold equal to the product. test_outputs.py checks the recordings, tools/api/tests/openapi the
 API's description, and tools/gendocs the page of metrics. A description can be renewed, but the lists of `interface` cannot, so they
 notice an item that a renewal has dropped.
 """

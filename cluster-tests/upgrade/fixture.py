@@ -5,24 +5,9 @@ import hashlib
 import json
 import lzma
 import os
-import subprocess
 import tarfile
 
-import caps_data
-import classic_data
-import clients_data
-import cluster
-import custody_data
-import dictionary_data
-import growth_data
-import hints_data
-import loss_data
-import mirror_data
-import retries_data
-import roles_data
-import settings_data
-import standby_data
-import typed
+from harness.wait import wait_until
 
 # Journals of the replicas are alike and 16 MiB or more apart: a window that sees two at once.
 COMPRESSION = [{"id": lzma.FILTER_LZMA2, "preset": 9 | lzma.PRESET_EXTREME, "dict_size": 192 << 20}]
@@ -34,6 +19,8 @@ CALLS_AT_ONCE = 6  # they wait more than they work
 READ_AS = {("maxRenewMs", 900000): 10800000}  # an old default: net/proto/group_defaults.h
 # The field by which each of these lists is sorted.
 LIST_NAMES = {"topic": "topic", "group": "group", "user": "accessKey", "instance": "instance"}
+# These fields depend on an answer from every shard, which can be late after a start.
+FROM_SHARDS = ("deletedBytes", "complete")
 
 
 def keeps(name):
@@ -56,8 +43,7 @@ def pack(folder, path):
 def unpack(path, folder):
     os.mkdir(folder, 0o700)
     with tarfile.open(path, "r:xz") as archive:
-        archive.extraction_filter = getattr(tarfile, "tar_filter", None)  # newer Pythons ask for one
-        archive.extractall(folder)
+        archive.extractall(folder, filter="tar")
 
 
 def summary(message):
@@ -88,36 +74,36 @@ def difference(wanted, found, where=""):
     return None if wanted == found else "%s is %.80r, not %.80r" % (where, found, wanted)
 
 
-class Checks:
-    """Compares an open cluster with the list; every check is told to `report(what, why not or None)`."""
+def assert_kept(wanted, found, what=""):
+    text = difference(wanted, found)
+    assert text is None, f"{what}: {text}" if what else text
 
-    def __init__(self, opened, wanted, report):
-        self.cluster, self.wanted, self.report = opened, wanted, report
-        self.clients = {}
+
+class Checks:
+    """Compares a running cluster with a list. It begins by reading a topic with each user's keys."""
+
+    def __init__(self, opened, wanted):
+        self.cluster, self.wanted, self.clients = opened, wanted, {}
+        self.each(self.log_in, wanted["users"])
 
     def each(self, look, items):
-        """look(item) is what to report; several at a time, reported in order."""
-        def tried(item):
-            try:
-                return look(item)
-            except (cluster.Refused, subprocess.SubprocessError, ValueError) as error:
-                return "%.80s" % (item,), str(error)
         with concurrent.futures.ThreadPoolExecutor(CALLS_AT_ONCE) as pool:
-            for answer in pool.map(tried, items):
-                self.report(*answer)
+            list(pool.map(look, items))
 
-    def log_in(self):
-        """Users by the keys that they were given."""
-        def look(user):
-            instance = user["instance"]
-            path = self.cluster.client(instance, user["user"], user["secret"])
-            self.clients.setdefault(instance, path)
-            topic = self.wanted["settings"]["topic list --instance " + instance][0]["topic"]
-            result = self.cluster.run("message", "tail", topic, "--client", path, "--wait", "100ms",
-                                      "--timeout", "60s")
-            return ("user %s of %s reads %s" % (user["user"], instance, topic),
-                    result.stderr.strip() if result.returncode else None)
-        self.each(look, self.wanted["users"])
+    def log_in(self, user):
+        instance = user["instance"]
+        path = self.cluster.client(instance, user["user"], user["secret"])
+        self.clients.setdefault(instance, path)
+        topic = self.wanted["settings"]["topic list --instance " + instance][0]["topic"]
+        self.cluster.run("message", "tail", topic, "--client", path, "--wait", "100ms")
+
+    def compare(self):
+        """Deliveries come last, because they change what the other checks read."""
+        self.settings()
+        self.records()
+        self.messages()
+        self.offsets()
+        self.deliveries()
 
     def settings(self):
         def look(command):
@@ -127,101 +113,58 @@ class Checks:
                 wanted = sorted(wanted, key=lambda entry: entry[LIST_NAMES[noun]])
             # Without --lag an instance that sleeps is not asked, and it may sleep at any time.
             more = ["--lag"] if command.startswith("group show") and "complete" in wanted else []
-            return command, difference(wanted, self.cluster.ask(*command.split(), *more))
+
+            def answered():
+                found = self.cluster.query(*command.split(), *more)
+                return all(found.get(name) == wanted[name] for name in FROM_SHARDS if name in wanted) and [found]
+
+            [found] = wait_until(answered, f"{command}: one of {FROM_SHARDS} has changed")
+            assert_kept(wanted, found, command)
         self.each(look, self.wanted["settings"])
 
     def records(self):
-        """Events and audit begin as they did; more have come since."""
-        def look(command):
-            wanted = self.wanted["records"][command]
-            return command, difference(wanted, self.cluster.ask(*command.split())[:len(wanted)])
-        self.each(look, self.wanted.get("records", {}))
+        """The events and the audit log begin as they did, and have grown since."""
+        for command, wanted in self.wanted.get("records", {}).items():
+            assert_kept(wanted, self.cluster.query(*command.split())[:len(wanted)], command)
 
     def messages(self, more=0):
-        """Each one that was answered, with its bytes, at its offset. What was under way at the end may
-        be there or not; `more` were sent to each topic since."""
+        """Each acknowledged message is at its offset. Uncertain sends may be there too, and `more` were sent to each topic since."""
         def look(place):
             instance, topic = place
             wanted = self.wanted["messages"][instance][topic]
-            found = {message["messageId"]: summary(message)
-                     for message in self.cluster.tail(self.clients[instance], topic, len(wanted))}
-            texts = [difference(message, found.get(message["messageId"]), message["messageId"])
-                     for message in wanted]
-            texts = [text for text in texts if text]
+            found = {message["messageId"]: summary(message) for message in self.cluster.tail(self.clients[instance], topic, len(wanted))}
+            assert_kept({message["messageId"]: message for message in wanted}, found, f"{topic} in {instance}")
             most = len(wanted) + self.wanted["inDoubt"].get(topic, 0) + more
-            if not texts and len(found) > most:
-                texts = ["%d messages, at most %d were sent" % (len(found), most)]
-            return ("%d messages of %s in %s" % (len(wanted), topic, instance),
-                    "%d wrong: %s" % (len(texts), texts[0]) if texts else None)
-        self.each(look, [(instance, topic) for instance, topics in self.wanted["messages"].items()
-                         for topic in topics])
+            assert len(found) <= most, f"{topic} in {instance} has {len(found)} messages, but at most {most} were sent"
+        self.each(look, [(instance, topic) for instance, topics in self.wanted["messages"].items() for topic in topics])
 
     def offsets(self):
         def look(wanted):
-            found = self.cluster.offsets(self.clients[wanted["instance"]], wanted["instance"],
-                                         wanted["topic"], wanted["group"])
-            return ("offsets of %s in %s" % (wanted["group"], wanted["topic"]),
-                    difference(wanted["offsets"], found))
+            found = self.cluster.offsets(self.clients[wanted["instance"]], wanted["instance"], wanted["topic"], wanted["group"])
+            assert_kept(wanted["offsets"], found, f"the offsets of {wanted['group']} in {wanted['topic']}")
         self.each(look, self.wanted["offsets"])
 
     def deliveries(self):
-        """A group gets what it never had and what it did not acknowledge, and nothing else."""
+        """A group gets what it never had and what it did not acknowledge, each once, and nothing else."""
         def look(wanted):
             found = self.receive(wanted, len(wanted["pending"]))
-            attempts = {message["messageId"]: message["attempt"] for message in found}
-            text = difference(wanted["pending"], attempts)
-            again = set(attempts) - set(wanted["pending"])
-            if not text and (again or len(found) != len(attempts)):
-                text = "%d came that it had acknowledged, %d came twice" % (
-                    len(again), len(found) - len(attempts))
-            return ("%s gets %d messages of %s and no other" % (
-                wanted["group"], len(wanted["pending"]), wanted["topic"]), text)
+            assert_kept(wanted["pending"], {message["messageId"]: message["attempt"] for message in found}, wanted["group"])
+            assert_kept(len(wanted["pending"]), len(found), f"the number of messages that {wanted['group']} gets")
         self.each(look, self.wanted["groups"])
 
     def sends(self, body):
-        """A new message to each group's topic comes to that group, alone."""
-        def send(place):
-            instance, topic = place
-            result = self.cluster.run("message", "send", topic, body, "--client", self.clients[instance])
-            return "a new send to %s" % topic, result.stderr.strip() if result.returncode else None
-
-        def look(group):
-            bodies = [message.get("body") for message in self.receive(group, 1)]
-            return "%s gets the new message alone" % group["group"], difference([body], bodies)
-        self.each(send, sorted({(group["instance"], group["topic"]) for group in self.wanted["groups"]}))
-        self.each(look, self.wanted["groups"])
+        """Each group gets a new message of its topic, and no other."""
+        groups = self.wanted["groups"]
+        for instance, topic in {(group["instance"], group["topic"]) for group in groups}:
+            self.cluster.run("message", "send", topic, body, "--client", self.clients[instance])
+        self.each(lambda group: assert_kept([{"body": body}], self.receive(group, 1), group["group"]), groups)
 
     def receive(self, group, count):
-        """`count` messages, and what comes behind them."""
-        found = []
+        """Returns `count` messages, and any that follow them."""
+        client, found = self.clients[group["instance"]], []
         for most, wait in ((count, SLOW), (100, QUIET)):
-            found += self.cluster.receive(self.clients[group["instance"]], group["topic"], group["group"],
-                                          most, "--ack", "--wait", wait)
+            found += self.cluster.receive(client, group["topic"], group["group"], most, "--ack", "--wait", wait)
         return found
-
-
-def check_all(checks):
-    """In this order: what is asked for before anything is taken."""
-    checks.settings()
-    checks.records()
-    checks.messages()
-    checks.offsets()
-    checks.deliveries()
-    typed.check(checks)
-    classic_data.check(checks, difference)
-    mirror_data.check(checks, difference)
-    clients_data.check(checks, difference)
-    settings_data.check(checks, difference)
-    standby_data.check(checks, difference)
-    hints_data.check(checks, difference)
-    growth_data.check(checks, difference)
-    loss_data.check(checks, difference)
-    custody_data.check(checks, difference)
-    caps_data.check(checks, difference)
-    retries_data.check(checks, difference)
-    dictionary_data.check(checks, difference)
-    roles_data.check(checks, difference)
-    checks.sends("new")
 
 
 def load(path):

@@ -6,9 +6,12 @@ import hashlib
 import json
 from typing import Any
 
-import classic_data
-import cluster
 from classic import wire
+from harness.processes import describe
+
+from upgrade import classic_data
+from upgrade.cluster import Cluster
+from upgrade.fixture import Checks, assert_kept
 
 FORMAT = 18
 INSTANCE, TOPIC = "hinted", "sifted"
@@ -20,11 +23,11 @@ SHORT_RUNS = {"search-run-terms": 32, "search-summary-runs": 4}
 Message = dict[str, Any]
 
 
-def store(opened: cluster.Cluster, *instance_flags: str) -> dict[str, Any]:
+def store(opened: Cluster, *instance_flags: str) -> dict[str, Any]:
     here = ("--instance", INSTANCE)
-    opened.do("instance", "create", INSTANCE, "--shards", "1", *instance_flags)
-    keys = [INSTANCE, opened.ask("user", "create", INSTANCE, *here)["secretKey"]]
-    opened.do("topic", "create", TOPIC, "--queues", "1", *here)
+    opened.run("instance", "create", INSTANCE, "--shards", "1", *instance_flags)
+    keys = [INSTANCE, opened.query("user", "create", INSTANCE, *here)["secretKey"]]
+    opened.run("topic", "create", TOPIC, "--queues", "1", *here)
     with classic_data.connect(opened.client(INSTANCE, *keys)) as connection:
         for number in range(MESSAGES):
             tag = "rare" if number % RARE_ONE_IN == 7 else "usual"
@@ -41,26 +44,22 @@ def pull_tag(connection: wire.Connection, topic: str, queue: int, tag: str) -> l
     while True:
         response = connection.call(wire.PULL, consumerGroup="TOOLS_CONSUMER", topic=topic, queueId=queue, queueOffset=offset, maxMsgNums=32,
                                    sysFlag=4, subscription=tag, expressionType="TAG")
-        if response is None or "nextBeginOffset" not in response["extFields"]:
-            raise cluster.Refused(f"a pull of {topic} with the tag {tag}: {response}")
+        assert response and "nextBeginOffset" in response["extFields"], f"a pull of {topic} with the tag {tag}: {response}"
         found += [(queue, message["offset"]) for message in classic_data.decode(response["body"])]
         if response["code"] == PULL_NOT_FOUND:
             return found
         offset = int(response["extFields"]["nextBeginOffset"])
 
 
-def search_key(opened: cluster.Cluster, instance: str, topic: str, key: str) -> list[Message]:
-    words = ("message", "query", topic, "--key", key, "--limit", "100", "--instance", instance, "-o", "json")
-    result = opened.run(*words)
-    if result.returncode not in (0, EXIT_NOT_FOUND):
-        raise cluster.refusal(words, result)
+def search_key(opened: Cluster, instance: str, topic: str, key: str) -> list[Message]:
+    result = opened.attempt("message", "query", topic, "--key", key, "--limit", "100", "--instance", instance, "-o", "json")
+    assert result.returncode in (0, EXIT_NOT_FOUND), describe(result)
     return list(json.loads(result.stdout)["messages"]) if result.returncode == 0 else []
 
 
-def compare_with_scan(checks: Any, difference: Any, instance: str, client: str, topic: str, least: int) -> None:
+def compare_with_scan(opened: Cluster, instance: str, client: str, topic: str, least: int) -> None:
     """The scan comes last, because it would load every block into the cache. Precondition: the cluster has format 14."""
-    opened = checks.cluster
-    queues = range(len(opened.ask("topic", "show", topic, "--instance", instance)["owners"]))
+    queues = range(len(opened.query("topic", "show", topic, "--instance", instance)["owners"]))
     with classic_data.connect(client) as connection:
         pulled = {tag: [place for queue in queues for place in pull_tag(connection, topic, queue, tag)]
                   for tag in ("rare", "red", "blau-grün", "absent")}
@@ -69,16 +68,14 @@ def compare_with_scan(checks: Any, difference: Any, instance: str, client: str, 
     def places(messages: list[Message]) -> list[tuple[int, int]]:
         return sorted((message["queue"], message["offset"]) for message in messages)
     wanted = {tag: places([message for message in scan if message["tag"] == tag]) for tag in pulled}
-    checks.report(f"pulls of {topic} by tag equal a scan", difference(wanted, pulled) if any(wanted.values()) else "no tag matches")
+    assert any(wanted.values()), "no tag matches"
+    assert_kept(wanted, pulled, f"pulls of {topic} by tag equal a scan")
     keys = sorted({key for message in scan for key in message["keys"]})
     searched = [*keys[::-(len(keys) // KEYS_SEARCHED)], "absent"]
     wanted = {key: places([message for message in scan if key in message["keys"]]) for key in searched}
     found = {key: places(search_key(opened, instance, topic, key)) for key in wanted}
-    checks.report(f"searches of {topic} by key equal a scan", difference(wanted, found))
+    assert_kept(wanted, found, f"searches of {topic} by key equal a scan")
 
 
-def check(checks: Any, difference: Any) -> None:
-    """Runs the checks of a fixture.Checks. A list of an earlier format has none."""
-    if "hinted" in checks.wanted:
-        client = checks.cluster.client(INSTANCE, *checks.wanted["hinted"]["keys"])
-        compare_with_scan(checks, difference, INSTANCE, client, TOPIC, MESSAGES)
+def check(checks: Checks, wanted: Any) -> None:
+    compare_with_scan(checks.cluster, INSTANCE, checks.cluster.client(INSTANCE, *wanted["keys"]), TOPIC, MESSAGES)

@@ -2,9 +2,12 @@
 import time
 from typing import Any
 
-import classic_data
-import cluster
 from classic import wire
+from harness.wait import wait_until
+
+from upgrade import classic_data
+from upgrade.cluster import Cluster
+from upgrade.fixture import Checks, assert_kept
 
 FORMAT = 21
 INSTANCE = "lossy"
@@ -13,13 +16,13 @@ PARKED_IDS = ["FD" + "0" * 53 + digit for digit in "12"]  # as long as those of 
 END_TRANSACTION, IS_HALF, ATTEMPT_SHIFT, CHECKS = 37, 4, 43, 15
 
 
-def losses(opened: cluster.Cluster) -> list[dict[str, Any]]:
-    shown = opened.ask("group", "show", "late", "--lag", *HERE)
+def losses(opened: Cluster) -> list[dict[str, Any]]:
+    shown = opened.query("group", "show", "late", "--lag", *HERE)
     return [{name: loss[name] for name in ("topic", "cause", "count", "upperBound")} for loss in shown["losses"]]
 
 
-def parked(opened: cluster.Cluster) -> list[str]:
-    return [line["messageId"] for line in opened.ask("message", "transactions", *HERE)["transactions"] if line["parked"]]
+def parked(opened: Cluster) -> list[str]:
+    return [line["messageId"] for line in opened.query("message", "transactions", *HERE)["transactions"] if line["parked"]]
 
 
 def leave_undecided(client: str, message_id: str) -> None:
@@ -34,49 +37,38 @@ def leave_undecided(client: str, message_id: str) -> None:
                               fromTransactionCheck="true", msgId=message_id)
 
 
-def wait_until_parked(opened: cluster.Cluster, message_id: str) -> None:
-    deadline = time.monotonic() + 90
-    while message_id not in parked(opened):
-        if time.monotonic() > deadline:
-            raise cluster.Refused(f"the transaction of {message_id} is not parked")
-        time.sleep(0.5)
-
-
-def store(opened: cluster.Cluster, *instance_flags: str) -> list[dict[str, Any]]:
-    opened.do("instance", "create", INSTANCE, "--shards", "1", *instance_flags)
-    client = opened.client(INSTANCE, INSTANCE, opened.ask("user", "create", INSTANCE, *HERE)["secretKey"])
+def store(opened: Cluster, *instance_flags: str) -> list[dict[str, Any]]:
+    opened.run("instance", "create", INSTANCE, "--shards", "1", *instance_flags)
+    client = opened.new_client(INSTANCE, INSTANCE)
     for topic in ("kept", "left"):
-        opened.do("topic", "create", topic, "--queues", "2", *HERE)
-        opened.do("message", "send", topic, "read", "--client", client)  # Only a delivery shows a shard that no filter is used.
+        opened.run("topic", "create", topic, "--queues", "2", *HERE)
+        opened.run("message", "send", topic, "read", "--client", client)  # Only a delivery shows a shard that no filter is used.
         opened.receive(client, topic, "late", 1, "--wait", "30s", "--ack")
-        opened.do("message", "send", topic, "purged", "--count", "5", "--client", client)
-        opened.do("topic", "purge", topic, "--yes", *HERE)
-    opened.do("message", "send", "kept", "skipped", "--count", "7", "--client", client)
+        opened.run("message", "send", topic, "purged", "--count", "5", "--client", client)
+        opened.run("topic", "purge", topic, "--yes", *HERE)
+    opened.run("message", "send", "kept", "skipped", "--count", "7", "--client", client)
     for target in ("latest", "earliest"):
-        opened.do("group", "reset", "late", "--topic", "kept", "--to", target, "--yes", *HERE)
-    opened.do("group", "delete", "late", "--topic", "left", *HERE)
-    opened.do("topic", "create", "undecided", "--type", "transaction", "--queues", "1", *HERE)
+        opened.run("group", "reset", "late", "--topic", "kept", "--to", target, "--yes", *HERE)
+    opened.run("group", "delete", "late", "--topic", "left", *HERE)
+    opened.run("topic", "create", "undecided", "--type", "transaction", "--queues", "1", *HERE)
     for message_id in PARKED_IDS:
         leave_undecided(client, message_id)
         time.sleep(5)
-    wait_until_parked(opened, PARKED_IDS[0])
+    wait_until(lambda: PARKED_IDS[0] in parked(opened), "the first transaction is not parked")
     # These make a checkpoint, which repeats the counts and the first parked transaction. The second is parked behind it.
-    opened.do("message", "send", "left", "x" * 4000, "--count", "40", "--client", client)
-    wait_until_parked(opened, PARKED_IDS[1])
+    opened.run("message", "send", "left", "x" * 4000, "--count", "40", "--client", client)
+    wait_until(lambda: PARKED_IDS[1] in parked(opened), "the second transaction is not parked")
     return [{"topic": "kept", "cause": "purge", "count": 5, "upperBound": False},
             {"topic": "kept", "cause": "reset", "count": 7, "upperBound": False}]
 
 
-def check(checks: Any, difference: Any) -> None:
-    """Runs the checks of a fixture.Checks. A list of an earlier format has none."""
-    if "lossy" not in checks.wanted:
-        return
-    checks.report("a group has its lost messages", difference(checks.wanted["lossy"], losses(checks.cluster)))
-    checks.cluster.do("group", "reset", "late", "--topic", "kept", "--to", "latest", "--yes", *HERE)
-    checks.report("it does not lose a replayed message again", difference(checks.wanted["lossy"], losses(checks.cluster)))
-    checks.report("its parked transactions are listed", difference(PARKED_IDS, parked(checks.cluster)))
+def check(checks: Checks, wanted: Any) -> None:
+    opened = checks.cluster
+    assert_kept(wanted, losses(opened))
+    opened.run("group", "reset", "late", "--topic", "kept", "--to", "latest", "--yes", *HERE)
+    assert_kept(wanted, losses(opened), "the group does not lose a replayed message again")
+    assert_kept(PARKED_IDS, parked(opened))
     for message_id in PARKED_IDS:
-        checks.cluster.do("message", "resolve", message_id, "--commit", "--yes", *HERE)
-    client = checks.cluster.client(INSTANCE, "reviser", checks.cluster.ask("user", "create", "reviser", *HERE)["secretKey"])
-    committed = [message["body"] for message in checks.cluster.tail(client, "undecided", len(PARKED_IDS))]
-    checks.report("they can be committed", difference(PARKED_IDS, sorted(committed)))
+        opened.run("message", "resolve", message_id, "--commit", "--yes", *HERE)
+    committed = opened.tail(opened.new_client(INSTANCE, "reviser"), "undecided", len(PARKED_IDS))
+    assert_kept(PARKED_IDS, sorted(message["body"] for message in committed))

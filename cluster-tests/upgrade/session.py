@@ -1,4 +1,4 @@
-"""Runs one file of cases in a temporary directory, and writes the transcript.
+"""Runs one file of cases from outputs.d/, and returns the transcript. masks.py lists what a transcript hides.
 
 A line is split into words as a shell does. `<a|b>` repeats the line for each alternative, and `$NAME` is a variable.
 
@@ -29,30 +29,29 @@ line that begins with `{}`, but only if the line gives back the same bytes.
 """
 import contextlib
 import hashlib
+import itertools
 import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import tempfile
-import threading
 import time
 import urllib.parse
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import bucket
-import masks
-import wire
+from classic import wire
 from harness.ports import Ports
+from harness.wait import wait_until
 
+from upgrade import masks
+
+FILES = {path.stem: path for path in sorted(Path(__file__).with_name("outputs.d").glob("*.cases"))}
 CALLERS = ("operator", "admin", "limited")  # The last two are users that the cases create.
 WAIT_SECONDS = 120
-interrupted = threading.Event()
-
-
-class Stopped(Exception):
-    """A step failed on which the later cases depend."""
 
 
 def commands_of(programs: Path) -> list[str]:
@@ -85,10 +84,10 @@ def quoted(mark: str, text: str) -> str:
 
 
 class Session(contextlib.ExitStack):
-    def __init__(self, programs: Path) -> None:
+    def __init__(self, programs: Path, folder: Path) -> None:
         super().__init__()
-        self.programs = programs
-        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="tidemq-outputs-", dir="/tmp")))
+        self.programs, self.folder = programs, folder
+        folder.mkdir()
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "TZ": "UTC",
                             "TIDEMQ_DIR": str(self.folder / "main"), "TIDEMQ_CONFIG": str(self.folder / "config.toml")}
         version = subprocess.check_output([programs / "tidectl", "version"], text=True).split()[1]
@@ -99,7 +98,6 @@ class Session(contextlib.ExitStack):
         self.out = self.err = ""
 
     def run_cases(self, path: Path) -> str:
-        """Returns the reason if the cases stopped early."""
         steps: dict[str, Callable[..., None]] = {
             "both": self.both, "api": self.api, "quietly": self.quietly, "until": self.until, "start": self.start,
             "stop": self.stop, "up": self.up, "ports": self.ports, "let": self.let, "save": self.save, "s3": self.s3,
@@ -108,17 +106,16 @@ class Session(contextlib.ExitStack):
             for line in expand(entry[1]):
                 words = shlex.split(line)
                 try:
-                    if interrupted.is_set():
-                        raise Stopped("the test was interrupted")
                     if words[0] == "file":
                         self.file(re.sub(r"^\| ?", "", entry[2], flags=re.M), *words[1:])
                     elif words[0] in steps:
                         steps[words[0]](*words[1:])
                     else:
                         self.record(*words)
-                except (Stopped, subprocess.TimeoutExpired, OSError) as error:
-                    return f"`{line}`: {error}"
-        return ""
+                except Exception as error:
+                    error.add_note(f"The cases of {path.name} stopped at: {line}")
+                    raise
+        return "".join(self.transcript)
 
     # ---- running tidectl ----
 
@@ -139,15 +136,11 @@ class Session(contextlib.ExitStack):
         return result.returncode
 
     def quietly(self, *words: str) -> None:
-        if self.run(*words) != 0:
-            raise Stopped(self.err.strip())
+        assert self.run(*words) == 0, self.err
 
     def until(self, pattern: str, *words: str) -> None:
-        deadline, pause = time.monotonic() + WAIT_SECONDS, 0.02
-        while self.run(*words) < 0 or not re.search(self.fill(pattern), self.out + self.err, re.M | re.S):
-            if time.monotonic() > deadline or interrupted.wait(pause):
-                raise Stopped("the last output was: " + self.out + self.err)
-            pause = min(pause * 1.5, 0.3)
+        wait_until(lambda: self.run(*words) >= 0 and re.search(self.fill(pattern), self.out + self.err, re.M | re.S),
+                   lambda: self.out + self.err, WAIT_SECONDS)
 
     def start(self, name: str, *words: str) -> None:
         self.background[name] = subprocess.Popen(
@@ -163,8 +156,7 @@ class Session(contextlib.ExitStack):
     def classic(self, code: str, body: str) -> None:
         connection = self.enter_context(wire.Connection(self.fill("127.0.0.1:$main_port0"), None))
         answer = connection.call(int(code), body.encode())
-        if answer["code"] != 0:
-            raise Stopped(str(answer))
+        assert answer["code"] == 0, answer
 
     def ports(self, name: str) -> None:
         base = self.enter_context(contextlib.closing(Ports())).base
@@ -184,8 +176,7 @@ class Session(contextlib.ExitStack):
 
     def let(self, name: str, pattern: str) -> None:
         match = re.search(pattern, self.out + self.err, re.M | re.S)
-        if match is None:
-            raise Stopped("the last output was: " + self.out + self.err)
+        assert match, self.out + self.err
         self.variables[name] = match[1]
 
     def save(self, name: str) -> None:
@@ -254,3 +245,35 @@ class Session(contextlib.ExitStack):
             self.record(*command.split(), *"abcd")
             if needs_argument:
                 self.record(*command.split())
+
+
+def order_nodes(programs: Path, folder: Path) -> Path:
+    """Fills the folder with programs whose storage nodes start only after the first compute node has registered.
+
+    `dev up` starts both at once, and nodes get their ids in the order in which they register. Many outputs show that order.
+    """
+    shutil.copy(programs / "tidectl", folder)  # It starts the programs that stand beside its own file.
+    for name in ("meta", "compute", "provisioner"):
+        (folder / f"tidemq-{name}").symlink_to(programs / f"tidemq-{name}")
+    (folder / "tidemq-storage").write_text(f"""#!/bin/sh
+for word in "$@"; do
+    case $word in */storage-1/data)
+        until grep -qs node.serving "${{word%/storage-1/data}}/compute-1/log"; do sleep 0.02; done ;;
+    esac
+done
+exec {shlex.quote(str(programs / "tidemq-storage"))} "$@"
+""")
+    (folder / "tidemq-storage").chmod(0o755)
+    return folder
+
+
+def transcript_of(programs: Path, name: str, folder: Path) -> str:
+    """The cases are repeated if a billing hour has closed meanwhile, because bills and the audit log then get more rows."""
+    with tempfile.TemporaryDirectory(prefix="tidemq-programs-") as copies:
+        ordered = order_nodes(programs, Path(copies))
+        for attempt in itertools.count(1):
+            hour = time.time() // 3600
+            with Session(ordered, folder / f"{name}-{attempt}") as session:
+                transcript = session.run_cases(FILES[name])
+            if time.time() // 3600 == hour:
+                return transcript
