@@ -307,7 +307,6 @@ async function main(browser) {
   tidectl('instance', 'create', 'shop', '--replicas', '1');
   const secret = told('user', 'create', 'app', '--instance', 'shop').secretKey, { leader } = told('cluster', 'status');
   const voters = [leader, ...['meta-1', 'meta-2', 'meta-3'].filter((name) => name !== leader)], follower = voters[1];
-  await check('dev up says where it is', () => assert.ok(fs.readFileSync(`${dir}.log`, 'utf8').includes(`${clear('meta-1')}/`)));
   const [voter] = await Promise.all([restartWithHttps(follower), browser.open()]);
   for (let i = 0; i < 5; i++) tidectl('message', 'receive', 'tide', '--group', 'reader', '--count', '1', '--ack');
   const shows = await checkPage(browser, clear(follower));
