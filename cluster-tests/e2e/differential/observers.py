@@ -11,7 +11,7 @@ from pathlib import Path
 from classic.agent import JAVA_PROPERTIES
 from differences import HERE, Observations, parse
 from harness import clients, processes
-from servers import Server
+from probed_servers import Server
 
 NEWEST_CLIENT = "5.5.1"
 PROGRAM_SECONDS = 600  # This only ends a program that hangs.

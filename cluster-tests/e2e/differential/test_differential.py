@@ -5,7 +5,7 @@ differences.toml lists the allowed differences. The tool `run` rewrites the reco
 import pytest
 from differences import HERE, PAGE, compare, fresh_page, parse, read_allowed
 from observers import NEWEST_RUNS, OLDER_RUNS, observe, recording
-from servers import running_apache, start_tidemq
+from probed_servers import running_apache, start_tidemq
 
 pytestmark = pytest.mark.setup("test", "clients")
 
