@@ -264,7 +264,7 @@ def health_of_clocks(t: Trial) -> None:
 
 @scenario(9)
 def disk_full(t: Trial) -> None:
-    """The disk of one storage node is full, and then those of all three. See also e2e/faults/full-disk-*."""
+    """The disk of one storage node is full, and then those of all three. See also e2e/faults/test_full_disk_*.py."""
     nodes = t.cluster.of("storage")
     t.tolerated = "storage.full"  # it lingers for a minute, and waiting once is enough
     t.suffer(f.disk_full(nodes[0]))
@@ -575,7 +575,7 @@ def membership(t: Trial) -> None:
 
 @scenario(19, needs=("isolation", "old-bin"), starts_old=True)
 def upgrade(t: Trial) -> None:
-    """A rolling upgrade, a downgrade and a second upgrade, on a slow network. See also upgrade/rolling."""
+    """A rolling upgrade, a downgrade and a second upgrade, on a slow network. See also upgrade/test_rolling.py."""
     c = t.cluster
     for title, programs in (("upgrade", t.options.bin), ("downgrade", t.options.old_bin), ("second upgrade", t.options.bin)):
         with t.fault(f.switch(c.nodes, t.seed, delay="2ms", jitter="5ms"), f.steps(f"a rolling {title}"), seconds=0):

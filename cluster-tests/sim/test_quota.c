@@ -308,7 +308,7 @@ Test(quota, the_share_of_a_killed_node_is_used_within_two_seconds)
     }
 }
 
-/* The load of cluster-tests/e2e/tenancy/quotas, where a second's quota is 200 requests. */
+/* The load of cluster-tests/e2e/tenancy/test_quotas.py, where a second's quota is 200 requests. */
 Test(quota, few_requests_a_node_are_admitted_exactly_before_and_after_a_kill)
 {
     for (size_t i = 0; i < ARRAY_COUNT(node_counts); i++) {

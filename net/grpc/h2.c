@@ -37,7 +37,7 @@ void *h2_grow(struct mem *mem, void *base, uint32_t *capacity, size_t count, siz
 /* ---- streams --------------------------------------------------------------------------------- */
 
 /* The oldest streams close first and leave their slots free, so the others move there in one go. */
-static void slots_make_room(struct h2 *h2)
+static void slots_reserve_one(struct h2 *h2)
 {
     size_t first = h2->slots == NULL ? 0 : (size_t)(h2->slots - h2->slot_memory);
 
@@ -57,7 +57,7 @@ struct h2_stream *h2_stream_open(struct h2 *h2, uint32_t id)
     stream->opened_ns = env_turn_ns(h2->options.env);
     stream->window_bytes = h2->peer_window_bytes;
     stream->length_bytes = H2_NO_LENGTH;
-    slots_make_room(h2);
+    slots_reserve_one(h2);
     h2->slots[h2->slot_count++] = (struct h2_slot){ id, stream };
     h2->stream_count++;
     return stream;

@@ -96,7 +96,7 @@ struct h2 {
     struct h2_slot *slots; /* streams that are not closed; it points into `slot_memory` */
     struct h2_slot *slot_memory;
     uint32_t slot_count, slot_capacity;
-    uint32_t body_index; /* of the slot that had the last DATA; only a hint */
+    uint32_t body_index;     /* of the slot that had the last DATA; only a hint */
     struct h2_stream *ready; /* with something to write; those without body bytes first */
     uint32_t stream_count;
     uint32_t last_id;     /* the newest stream, whoever opened it */

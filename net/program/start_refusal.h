@@ -1,6 +1,6 @@
 /* Shared wording for a node that refuses to start. A refusal names the file or the setting, says
- * what is wrong with it, and ends with a remedy. cluster-tests/e2e/faults/damaged-files tries the
- * remedies. */
+ * what is wrong with it, and ends with a remedy. cluster-tests/e2e/faults/test_damaged_files.py
+ * tries the remedies. */
 #pragma once
 
 #include "base/status.h"

@@ -1,6 +1,6 @@
-/* net/grpc/h2.h behind a port, for cluster-tests/e2e/clients/http2-conformance: it answers each
- * request that has ended with a short body. Prints its port on 127.0.0.1, and serves until it is
- * killed. */
+/* net/grpc/h2.h behind a port, for cluster-tests/e2e/clients/test_http2_conformance.py: it answers
+ * each request that has ended with a short body. Prints its port on 127.0.0.1, and serves until it
+ * is killed. */
 #include <stdio.h>
 
 #include "base/env_uv/env_uv.h"

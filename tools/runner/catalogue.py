@@ -22,7 +22,7 @@ JOBS = {
     "clients": "clients classic differential tools harness",
     "messages": "messages",
     "tenancy": "tenancy upgrade",
-    "operations": "operations faults",
+    "operations": "operations faults bucket",
     "mirror": "mirror",
     "hosts": "e2e",  # and any new folder of cluster-tests/e2e
     "chaos-1": "chaos-part-[1-4]",

@@ -1,5 +1,5 @@
 // The applications of docs/operating/migrating.md, on Apache's unchanged classic client. They write all that they send and consume
-// to the file `ledger`, which cluster-tests/e2e/mirror/migrate.d/judge.py describes. Commands arrive as for Agent.java:
+// to the file `ledger`, which cluster-tests/e2e/mirror/migration_judge.py describes. Commands arrive as for Agent.java:
 //
 //     start    An application connects to a `side`, old or new. A producer first sends `count` messages as fast as it can, and then
 //              goes on slowly. A consumer with a `count` becomes slow after that many messages, so that it keeps a backlog.

@@ -17,7 +17,7 @@ def test_java(part, new_cluster, folder):
     clients.build("java", 'make_client filters make_java "$root"/cluster-tests/e2e/messages/filters-priority-lite.d/*.java '
                           '"$clients/java/pom.xml"')
     cluster = new_cluster()
-    cluster.start({"lite-topics": 20, "lite-subscriptions": 20}, "--compute", 2)
+    cluster.start({"compute.lite-topics": 20, "compute.lite-subscriptions": 20}, "--compute", 2)
     for words in ("topic create sql", "topic create priority --type priority", "topic create lite --type lite",
                   "topic create brief --type lite --lite-ttl 1s", "group create quick --retry fixed:100ms",
                   "group create exclusive --lite exclusive", "group create twice --max-attempts 2 --retry fixed:1s"):

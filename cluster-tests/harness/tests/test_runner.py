@@ -29,8 +29,10 @@ def known():
 
 
 def selected(known, line):
+    """Returns the names of the selected tests, and those of pytest's files."""
     options = main.parse(line.split())
-    return {test.name for test in main.narrow(catalogue.select(options.words, known, options.run, options.takes_subjects), options)}
+    tests = main.narrow(catalogue.select(options.words, known, options.run, options.takes_subjects), options)
+    return {test.name for test in tests} | {test.name.split("/")[0] for test in tests if test.tool == "pytest"}
 
 
 def test_selection(known, monkeypatch):
@@ -71,8 +73,8 @@ def test_everything_is_in_a_run(known):
     listed = subprocess.check_output(["git", "ls-files", "--stage", "cluster-tests", "tools/*/tests/*"], cwd=ROOT, text=True)
     executables = {ROOT / line.split("\t")[1] for line in listed.splitlines() if line.startswith("100755")}
     scripts = {path for path in executables if not path.suffix and not path.parent.name.endswith(".d") and path.exists()}
-    others = ("lib/apache model/checked perf/instructions sim/hunt upgrade/make upgrade/release deploy/podman-config "
-              "harness/kubernetes/boot").split()
+    others = ("lib/apache model/checked perf/instructions sim/hunt upgrade/make upgrade/make_cold upgrade/interface upgrade/outputs "
+              "upgrade/release deploy/podman-config harness/kubernetes/boot").split()
     assert not scripts - {(ROOT / "cluster-tests" / path).resolve() for path in others + [script.command.split()[0] for script in SCRIPTS]}
     assert len({test.name for test in known}) == len(known)
     assert not [test.name for test in known if test.is_in("full") and not test.job()]

@@ -13,7 +13,7 @@ from pathlib import Path
 from play import ALWAYS, INVISIBLE_MS, MESSAGE_GROUPS, OTHER_ATTEMPTS, POISON_ATTEMPTS, RETRY_MS, TYPES
 
 BIN = Path(__file__).resolve().parents[3] / "build/bin"
-CHECK_MS = 2000  # as in cluster.conf
+CHECK_MS = 2000  # as in test_message_types.py
 COPY = 1000000  # added to the value of a second message that one send has made
 HIDES_ANSWERS = ("go",)  # of acknowledgements and of the ends of transactions
 NAMES = {"normal": "normal: exact set", "fifo": "fifo: exact set and order through failures,",

@@ -1,6 +1,6 @@
-/* Goal: what h2spec does not ask (cluster-tests/e2e/clients/http2-conformance): frames in pieces,
- * the client's side, what our own shortcuts rest on, and windows that are shut. Method: frames by
- * hand to one session.
+/* Goal: what h2spec does not ask (cluster-tests/e2e/clients/test_http2_conformance.py): frames in
+ * pieces, the client's side, what our own shortcuts rest on, and windows that are shut. Method:
+ * frames by hand to one session.
  */
 #include <criterion/criterion.h>
 

@@ -1,5 +1,5 @@
 /* Goal: settings come from node.conf, a file and the command line, in that order, and a refusal
- * exits 1. The rest is tried on the programs: cluster-tests/e2e/operations/start-and-stop. */
+ * exits 1. cluster-tests/e2e/operations/test_start_and_stop.py tries the rest on the programs. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Goal: damage in a key or a certificate is found before a start, and is told from an expired or a
  * foreign file. Method: every character of each file is changed in turn; whatever is not reported
- * must still work. cluster-tests/e2e/faults/damaged-files tries the remedies on real nodes. */
+ * must still work. cluster-tests/e2e/faults/test_damaged_files.py tries the remedies. */
 #include <criterion/criterion.h>
 
 #include "net/program/program_join.h"

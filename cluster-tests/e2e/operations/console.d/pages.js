@@ -1,4 +1,4 @@
-// The checks of cluster-tests/e2e/operations/console-pages. The browser acts by mouse and keyboard, and tidectl confirms each effect.
+// The checks of cluster-tests/e2e/operations/test_console_pages.py. The browser acts by mouse and keyboard, and tidectl confirms each effect.
 const assert = require('node:assert/strict');
 const { randomBytes } = require('node:crypto');
 const fs = require('node:fs');

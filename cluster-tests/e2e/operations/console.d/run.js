@@ -1,4 +1,4 @@
-// The checks of cluster-tests/e2e/operations/console.      run.js BIN CLUSTER-DIR SCRATCH-DIR HTTPS-PORT
+// The checks of cluster-tests/e2e/operations/test_console.py.      run.js BIN CLUSTER-DIR SCRATCH-DIR HTTPS-PORT
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const { once } = require('node:events');

@@ -1,5 +1,6 @@
 /* The service Admin. Goal: calls stay in the caller's instance, make nothing by asking, and outlive
- * a client that goes away. cluster-tests/e2e/clients/admin-api has each call on real shards. */
+ * a client that goes away. cluster-tests/e2e/clients/test_admin_api.py has each call on real
+ * shards. */
 #include <apache/rocketmq/v2/admin.pb-c.h>
 #include <criterion/criterion.h>
 
