@@ -44,7 +44,7 @@ def test_selection(known, monkeypatch):
             ("build lint unit", "build/dev lint-selftest meta_tests", "build/asan analyze-deep"),
             ("classic-faults", "classic-faults/owner_dies/5.5.1", "classic-faults/owner_dies/go"),
             ("nightly classic-faults", "classic-faults/owner_dies/go", "failover"),
-            ("full", "failover retention rolling helm/default_values sim-long/5000", "perf-size growth"),
+            ("full", "failover retention rolling helm/default_values sim-long/5000", "perf-size helm-life/step/lose_a_zone"),
             ("full --job messages", "retention", "failover"),
             ("nightly --only sim-.* sim", "sim-long/5000", "meta_sim_tests"),
             ("script upgrade", "upgrade", "outputs"),
@@ -74,7 +74,7 @@ def test_everything_is_in_a_run(known):
     executables = {ROOT / line.split("\t")[1] for line in listed.splitlines() if line.startswith("100755")}
     scripts = {path for path in executables if not path.suffix and not path.parent.name.endswith(".d") and path.exists()}
     others = ("lib/apache model/checked perf/instructions sim/hunt upgrade/make upgrade/make_cold upgrade/interface upgrade/outputs "
-              "upgrade/release deploy/podman-config harness/kubernetes/boot").split()
+              "upgrade/release e2e/differential/run deploy/podman-config harness/kubernetes/boot").split()
     assert not scripts - {(ROOT / "cluster-tests" / path).resolve() for path in others + [script.command.split()[0] for script in SCRIPTS]}
     assert len({test.name for test in known}) == len(known)
     assert not [test.name for test in known if test.is_in("full") and not test.job()]
