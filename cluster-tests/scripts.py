@@ -33,14 +33,6 @@ def bench(name, command):
     add("perf", command, "bench alone", name)
 
 
-e2e("clients/send-receive", "short alone", short="java node")  # Its clients time out after 3 s.
-e2e("clients/large-bursts")
-e2e("clients/large-bursts --proxy", name="large-bursts-proxy")
-e2e("clients/mqadmin")
-e2e("clients/mqadmin 4.9.8", "slow", "mqadmin-4.9.8")
-e2e("clients/mqadmin 5.5.1 1", "slow", "mqadmin-one-node")
-
-e2e("classic/examples", name="classic-examples", full="full")
 e2e("classic/integrations", "slow", "classic-integrations")
 
 e2e("operations/console-scale", "alone")  # It prints times.

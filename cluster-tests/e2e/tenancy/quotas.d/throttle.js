@@ -118,7 +118,8 @@ async function nodes() {
   console.log(`# ${load.errors.length} sends failed otherwise than by the quota${load.errors.length ? `: ${load.errors[0]}` : ''}`);
 }
 
-// The load programs of cluster-tests/e2e/clients/send-receive. Each of their producers pauses 200 ms after a send: five a second at most, which is 80 % of the quota.
+// The load programs of cluster-tests/e2e/clients/test_send_receive.py. Each of their producers pauses 200 ms after a send:
+// five a second at most, which is 80 % of the quota.
 // They retry by themselves, so it is the server that says whether one was refused.
 async function officialClient(language, producers) {
   const quota = producers * 5 / 0.8, tenant = await Tenant.create(language, `--mode cumulative --max-tps ${2 * quota}`);

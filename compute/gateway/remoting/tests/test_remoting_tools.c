@@ -1,6 +1,6 @@
 /* Goal: the calls of admin tools stay in the caller's instance, reject bad input before they change
  * anything, and keep their answers within a frame. Method: frames over a connection to a node whose
- * shards are the test's. The real tools run in cluster-tests/e2e/clients/mqadmin. */
+ * shards are the test's. The real tools run in cluster-tests/e2e/clients/test_mqadmin.py. */
 #include "compute/gateway/remoting/admin/remoting_admin.h"
 #include "compute/gateway/remoting/tests/classic_fixture.h"
 #include "net/json.h"
