@@ -1,7 +1,7 @@
 /* See crc32.h. Every message that a classic consumer gets has this checksum, and zlib computes it
- * with tables, at about a byte per cycle. So on x86-64 a long input is first reduced to 16 bytes
- * with the same checksum, by carry-less multiplication. The method is that of Intel's paper "Fast
- * CRC Computation for Generic Polynomials Using PCLMULQDQ Instruction". */
+ * with tables, at about a byte per cycle. So on x86-64 a long input uses carry-less multiplication.
+ * The method is that of Intel's paper "Fast CRC Computation for Generic Polynomials Using PCLMULQDQ
+ * Instruction". */
 #include "net/crc32.h"
 
 #include <zlib.h>
@@ -24,6 +24,21 @@ __attribute__((target("pclmul"))) static __m128i fold(__m128i lane, __m128i powe
         _mm_clmulepi64_si128(lane, powers, 0x11));
 }
 
+/* Folds 128 bits to 64, and divides them by the polynomial with Barrett's reduction. */
+__attribute__((target("pclmul"))) static uint32_t remainder_of(__m128i sum, __m128i near)
+{
+    const __m128i low = _mm_set_epi64x(0, UINT32_MAX), power = _mm_set_epi64x(0, 0x163CD6124);
+    const __m128i divisor = _mm_set_epi64x(0x1F7011641, 0x1DB710641); /* with its reciprocal */
+
+    sum = _mm_xor_si128(_mm_srli_si128(sum, 8), _mm_clmulepi64_si128(sum, near, 0x10));
+    sum = _mm_xor_si128(
+        _mm_srli_si128(sum, 4), _mm_clmulepi64_si128(_mm_and_si128(sum, low), power, 0x00));
+    __m128i quotient =
+        _mm_and_si128(_mm_clmulepi64_si128(_mm_and_si128(sum, low), divisor, 0x10), low);
+    sum = _mm_xor_si128(sum, _mm_clmulepi64_si128(quotient, divisor, 0x00));
+    return (uint32_t)_mm_cvtsi128_si32(_mm_srli_si128(sum, 4));
+}
+
 /* Precondition: `data` fills all lanes at least once. */
 __attribute__((target("pclmul"))) static uint32_t crc32_folded(struct bytes data)
 {
@@ -44,9 +59,12 @@ __attribute__((target("pclmul"))) static uint32_t crc32_folded(struct bytes data
     __m128i sum = fold(fold(fold(lanes[0], near, lanes[1]), near, lanes[2]), near, lanes[3]);
     for (; end - at >= LANE_BYTES; at += LANE_BYTES)
         sum = fold(sum, near, lane_at(at));
-    /* The start value is in `sum` already, and zlib inverts the one that it is given. */
-    uLong checksum = crc32(UINT32_MAX, (const uint8_t *)&sum, LANE_BYTES);
-    return (uint32_t)crc32(checksum, at, (uInt)(end - at));
+    /* Zeros before the sum do not change it. They fill it and the last bytes up to two lanes. */
+    uint8_t last[3 * LANE_BYTES] = { 0 };
+    size_t left = (size_t)(end - at);
+    memcpy(last + LANE_BYTES + left, end - LANE_BYTES, LANE_BYTES);
+    memcpy(last + LANE_BYTES, &sum, LANE_BYTES);
+    return ~remainder_of(fold(lane_at(last + left), near, lane_at(last + LANE_BYTES + left)), near);
 }
 #endif
 
