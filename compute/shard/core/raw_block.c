@@ -10,8 +10,9 @@
 #define CAPACITY_FIRST         (8u << 10)
 #define MESSAGE_CAPACITY_FIRST 16
 #define EXPECTED_MAX           64 /* messages in a loaded block; its records may be others */
+#define DIRECTORY_HEAD         12 /* its entries that a prefetch covers */
 #define SLOTS_FIRST            64
-#define MESSAGE_HEAD_BYTES     160 /* about what stands before a body */
+#define MESSAGE_HEAD_BYTES     256 /* about what stands before a body */
 
 struct raw_block *raw_block_create(struct mem *mem, uint64_t position, uint32_t expected_bytes)
 {
@@ -22,6 +23,36 @@ struct raw_block *raw_block_create(struct mem *mem, uint64_t position, uint32_t 
     block->expected_bytes = expected_bytes;
     block->refs = 1;
     return block;
+}
+
+static uint32_t expected_messages(uint32_t record_count)
+{
+    return u32_max(1, (uint32_t)u64_min(record_count, EXPECTED_MAX));
+}
+
+/* One allocation has the block, its directory and its bytes. Small allocations are expensive on a
+ * worker, and a reader finds the directory without a further cache miss. */
+struct raw_block *raw_block_prepare(
+    struct mem *mem, uint64_t position, uint32_t raw_bytes, uint32_t record_count)
+{
+    size_t head_bytes =
+        sizeof(struct raw_block) + expected_messages(record_count) * sizeof(struct raw_message);
+    struct raw_block *block = (struct raw_block *)mem_realloc(mem, NULL, head_bytes + raw_bytes);
+
+    *block = (struct raw_block){ .position = position,
+        .record_count = record_count,
+        .raw_bytes = raw_bytes,
+        .raw = (uint8_t *)block + head_bytes,
+        .mem = mem,
+        .refs = 1,
+        .capacity_bytes = raw_bytes,
+        .holds_raw = true };
+    return block;
+}
+
+static bool holds_messages(const struct raw_block *block)
+{
+    return block->holds_raw && block->message_capacity <= expected_messages(block->record_count);
 }
 
 struct raw_block *raw_block_ref(struct raw_block *block)
@@ -37,16 +68,34 @@ void raw_block_unref(struct raw_block *block)
     if (--block->refs > 0)
         return;
     ASSERT(!block->is_cached);
-    mem_free(block->mem, block->raw);
-    mem_free(block->mem, block->messages);
+    if (!block->holds_raw)
+        mem_free(block->mem, block->raw);
+    if (!holds_messages(block))
+        mem_free(block->mem, block->messages);
     mem_free(block->mem, block);
 }
 
-static void note_message(struct raw_block *block, const struct record_message *message, uint32_t at,
-    uint32_t expected_count)
+static void grow_directory(struct raw_block *block)
 {
-    ARRAY_GROW(
-        block->mem, block->messages, block->message_count, block->message_capacity, expected_count);
+    if (block->holds_raw && block->message_count == 0) {
+        block->messages = (struct raw_message *)(block + 1);
+        block->message_capacity = expected_messages(block->record_count);
+        return;
+    }
+    const struct raw_message *held = holds_messages(block) ? block->messages : NULL;
+
+    if (held != NULL)
+        block->messages = NULL;
+    ARRAY_GROW(block->mem, block->messages, block->message_count, block->message_capacity,
+        MESSAGE_CAPACITY_FIRST);
+    if (held != NULL)
+        memcpy(block->messages, held, block->message_count * sizeof(*held));
+}
+
+static void note_message(struct raw_block *block, const struct record_message *message, uint32_t at)
+{
+    if (block->message_count == block->message_capacity)
+        grow_directory(block);
     block->messages[block->message_count++] =
         (struct raw_message){ message->topic.value, message->offset, message->queue, at };
 }
@@ -56,7 +105,6 @@ static enum status index_records(struct raw_block *block)
     struct reader in = { bytes_make(block->raw, block->raw_bytes) };
     struct record_frame frame;
     uint32_t at = 0, count = 0;
-    uint32_t expected_count = u32_max(1, (uint32_t)u64_min(block->record_count, EXPECTED_MAX));
     enum status status;
 
     while ((status = record_next(&in, &frame)) == STATUS_OK) {
@@ -64,7 +112,7 @@ static enum status index_records(struct raw_block *block)
             struct record record;
 
             TRY(record_decode(&frame, &record));
-            note_message(block, &record.message, at, expected_count);
+            note_message(block, &record.message, at);
         }
         at += (uint32_t)frame.size_bytes;
         count++;
@@ -74,19 +122,25 @@ static enum status index_records(struct raw_block *block)
     return count == block->record_count ? STATUS_OK : STATUS_CORRUPT;
 }
 
+enum status raw_block_index(struct raw_block *block)
+{
+    enum status status = index_records(block);
+
+    return status == STATUS_INVALID ? STATUS_CORRUPT : status;
+}
+
 enum status raw_block_load(struct mem *mem, uint64_t position, uint8_t *raw, uint32_t raw_bytes,
     uint32_t record_count, struct raw_block **out)
 {
-    struct raw_block *block = raw_block_create(mem, position, 0);
+    struct raw_block *block = raw_block_prepare(mem, position, raw_bytes, record_count);
 
-    block->raw = raw;
-    block->raw_bytes = raw_bytes;
-    block->capacity_bytes = raw_bytes;
-    block->record_count = record_count;
-    enum status status = index_records(block);
+    if (raw_bytes > 0)
+        memcpy(block->raw, raw, raw_bytes);
+    mem_free(mem, raw);
+    enum status status = raw_block_index(block);
     if (status != STATUS_OK) {
         raw_block_unref(block);
-        return status == STATUS_INVALID ? STATUS_CORRUPT : status;
+        return status;
     }
     *out = block;
     return STATUS_OK;
@@ -96,6 +150,7 @@ static void reserve(struct raw_block *block, size_t size_bytes)
 {
     size_t need = block->raw_bytes + size_bytes;
 
+    ASSERT(!block->holds_raw);
     if (need > block->capacity_bytes) {
         size_t capacity = u64_max(CAPACITY_FIRST, 2 * (uint64_t)block->capacity_bytes);
 
@@ -113,7 +168,7 @@ struct bytes raw_block_add(struct raw_block *block, const struct record *record,
     record_encode(&out, record);
     ASSERT(!out.failed);
     if (record_has_message(record->type))
-        note_message(block, &record->message, block->raw_bytes, MESSAGE_CAPACITY_FIRST);
+        note_message(block, &record->message, block->raw_bytes);
     block->raw_bytes += (uint32_t)out.used_bytes;
     block->record_count++;
     if (block->first_time_ms == 0 || record->time_ms < block->first_time_ms)
@@ -139,6 +194,7 @@ size_t raw_block_add_ack(struct raw_block *block, const struct record *ack)
 
 void raw_block_seal(struct raw_block *block)
 {
+    ASSERT(!block->holds_raw);
     if (block->capacity_bytes - block->raw_bytes < block->raw_bytes / 4)
         return;
     block->raw = (uint8_t *)mem_realloc(block->mem, block->raw, block->raw_bytes);
@@ -176,6 +232,14 @@ void raw_block_prefetch(const struct raw_block *block, uint32_t message)
 {
     if (message < block->message_count)
         prefetch(block->raw + block->messages[message].at, MESSAGE_HEAD_BYTES);
+}
+
+void raw_block_prefetch_queue(const struct raw_block *block, struct topic_id topic, uint32_t queue)
+{
+    for (uint32_t i = 0; i < u64_min(block->message_count, DIRECTORY_HEAD); i++) {
+        if (block->messages[i].queue == queue && block->messages[i].topic == topic.value)
+            raw_block_prefetch(block, i);
+    }
 }
 
 uint64_t raw_block_memory_bytes(const struct raw_block *block)
@@ -279,6 +343,13 @@ struct raw_block *raw_cache_find(const struct raw_cache *cache, uint64_t positio
             return cache->slots[i];
     }
     return NULL;
+}
+
+void raw_cache_prefetch(const struct raw_cache *cache, uint64_t position)
+{
+    if (cache->count > 0)
+        prefetch(cache->slots[slot_of(cache, position)],
+            sizeof(struct raw_block) + DIRECTORY_HEAD * sizeof(struct raw_message));
 }
 
 static void evict(struct raw_cache *cache, struct raw_block *first, const uint64_t *used_bytes,

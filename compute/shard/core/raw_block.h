@@ -33,6 +33,7 @@ struct raw_block {
     uint32_t message_capacity;
     uint32_t last_at; /* of the record that was added last */
     bool is_cached, is_cold;
+    bool holds_raw;                /* in its own allocation; see raw_block_prepare() */
     struct raw_block *prev, *next; /* of the cache */
     struct raw_block *next_closed; /* of shard_core: closed, not yet taken by the log */
 };
@@ -43,6 +44,10 @@ struct raw_block *raw_block_create(struct mem *mem, uint64_t position, uint32_t 
  */
 MUST_USE enum status raw_block_load(struct mem *mem, uint64_t position, uint8_t *raw,
     uint32_t raw_bytes, uint32_t record_count, struct raw_block **out);
+/* The same in two steps, between which the caller fills `raw`. A failure does not free it. */
+struct raw_block *raw_block_prepare(
+    struct mem *mem, uint64_t position, uint32_t raw_bytes, uint32_t record_count);
+MUST_USE enum status raw_block_index(struct raw_block *block);
 struct raw_block *raw_block_ref(struct raw_block *block);
 void raw_block_unref(struct raw_block *block);
 
@@ -60,6 +65,8 @@ int64_t raw_block_find(const struct raw_block *block, uint32_t from, struct topi
 struct bytes raw_block_body(const struct raw_block *block, uint32_t message);
 /* Its head is about to be read. Nothing happens if the block has no such message. */
 void raw_block_prefetch(const struct raw_block *block, uint32_t message);
+/* The same for those of the block's first messages that belong to the queue. */
+void raw_block_prefetch_queue(const struct raw_block *block, struct topic_id topic, uint32_t queue);
 uint64_t raw_block_memory_bytes(const struct raw_block *block);
 
 /* Recent blocks by log position, bounded by bytes. Blocks that the owner appended and blocks that
@@ -87,6 +94,8 @@ uint64_t raw_cache_cold_bytes_max(const struct raw_cache *cache);
 void raw_cache_deinit(struct raw_cache *cache);
 /* NULL: not there. Borrowed: raw_block_ref() to keep it. */
 struct raw_block *raw_cache_find(const struct raw_cache *cache, uint64_t position);
+/* That block is about to be searched. This does not wait for any of its memory. */
+void raw_cache_prefetch(const struct raw_cache *cache, uint64_t position);
 /* A sealed block; the cache takes a reference of its own. Nothing happens if the position is there.
  */
 void raw_cache_add(struct raw_cache *cache, struct raw_block *block, bool is_cold);

@@ -98,19 +98,27 @@ static enum status unpack_one(struct block_unpack *unpack, struct bytes *rest)
         return STATUS_CORRUPT;
     if (needs_carrier(unpack, &header))
         return STATUS_NOT_FOUND;
-    uint8_t *raw = (uint8_t *)mem_realloc(unpack->mem, NULL, u64_max(header.raw_bytes, 1));
+    struct raw_block *block = unpack->is_indexed
+                                  ? raw_block_prepare(unpack->mem, header.base + header.index,
+                                        header.raw_bytes, header.record_count)
+                                  : NULL;
+    uint8_t *raw = block != NULL
+                       ? NULL
+                       : (uint8_t *)mem_realloc(unpack->mem, NULL, u64_max(header.raw_bytes, 1));
     struct block_payload_decoder decoder = { unpack->mem, unpack->compress, unpack->dictionary };
-    enum status status = block_payload_decode(&decoder, &header, *rest, raw);
+    enum status status =
+        block_payload_decode(&decoder, &header, *rest, block != NULL ? block->raw : raw);
 
     unpack->dictionary = decoder.dictionary;
+    if (block != NULL && (status != STATUS_OK || raw_block_index(block) != STATUS_OK)) {
+        raw_block_unref(block);
+        block = NULL;
+    }
     if (status != STATUS_OK) {
         mem_free(unpack->mem, raw);
         return status;
     }
-    *out = (struct block_unpacked){ header, unpack->is_indexed ? NULL : raw, NULL };
-    if (unpack->is_indexed && raw_block_load(unpack->mem, header.base + header.index, raw,
-                                  header.raw_bytes, header.record_count, &out->block) != STATUS_OK)
-        out->block = NULL;
+    *out = (struct block_unpacked){ header, raw, block };
     *rest = bytes_after(*rest, block_bytes);
     return STATUS_OK;
 }

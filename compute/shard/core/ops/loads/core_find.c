@@ -174,6 +174,21 @@ static bool find_beyond(struct shard_core *core, const struct shard_queue *queue
     return false;
 }
 
+/* A block often has only a few messages of a queue. A worker has loaded the next blocks, so none of
+ * their bytes are in this processor's cache. */
+static void prefetch_behind(
+    const struct shard_core *core, const struct shard_queue *queue, uint64_t position)
+{
+    if (position == queue->last_position)
+        return;
+    const struct raw_block *next = raw_cache_find(&core->cache, position + 1);
+
+    raw_cache_prefetch(&core->cache, position + 2);
+    raw_cache_prefetch(&core->cache, position + 3);
+    if (next != NULL)
+        raw_block_prefetch_queue(next, queue->topic, queue->queue);
+}
+
 enum status core_find(struct shard_core *core, const struct shard_queue *queue, uint64_t offset,
     struct message_cursor *cursor)
 {
@@ -200,6 +215,8 @@ enum status core_find(struct shard_core *core, const struct shard_queue *queue, 
             return STATUS_AGAIN;
         }
         int64_t found = raw_block_find(cursor->block, from, queue->topic, queue->queue, offset);
+        if (found >= 0 && from == 0)
+            prefetch_behind(core, queue, cursor->position);
         if (found >= 0) {
             raw_block_prefetch(cursor->block, (uint32_t)found + AHEAD_MESSAGES);
             raw_block_prefetch(cursor->block, (uint32_t)found + AHEAD_MESSAGES + 1);
