@@ -303,6 +303,7 @@ static void service_read(struct rpc_request *request, void *context)
         return;
     }
     service_note_reader(service, &request->peer);
+    own->read.may_share = request->peer.role == TLS_ROLE_COMPUTE;
     own->read.done = service_on_read;
     segment_store_read(service->store, &own->read);
 }

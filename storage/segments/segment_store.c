@@ -29,6 +29,8 @@ struct segment_store *segment_store_create(const struct segment_store_options *o
     store->env = options->env;
     store->options = *options;
     volumes_init(&store->volumes, &volumes);
+    store->spans =
+        (struct read_spans){ .env = options->env, .bytes_max = options->read_bytes_limit / 4 };
     store->table = (struct segment_table){ .mem = options->env->mem };
     store->journal = (struct journal){
         .env = options->env,
@@ -423,6 +425,7 @@ static void segment_store_close_next(struct segment_store *store)
             store->env, &store->req, volumes_file_take(volume), segment_store_on_file_closed);
         return;
     }
+    read_spans_clear(&store->spans);
     store->state = SEGMENT_STORE_CLOSED;
     segment_store_report(store, STATUS_OK);
 }

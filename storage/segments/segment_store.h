@@ -11,6 +11,7 @@
 #include "net/proto/meta_rpc.h"
 #include "storage/core/segment_rules.h"
 #include "storage/journal/journal_restart.h"
+#include "storage/segments/read_span.h"
 #include "storage/storage_metrics.h"
 
 struct segment_store_options {
@@ -171,8 +172,9 @@ struct segment_store_rows {
 void segment_store_rows_load(struct segment_store *store, struct segment_store_rows *op);
 
 struct segment_store_read {
-    struct storage_read_request request;         /* in */
-    bool is_quiet;                               /* in: a bad block is not marked */
+    struct storage_read_request request; /* in */
+    bool is_quiet;                       /* in: a bad block is not marked */
+    bool may_share; /* in: its bytes may come from another read, so it does not test the disk */
     void (*done)(struct segment_store_read *op); /* in: last touch */
     void *context;
     enum status status;                /* out: OK, AGAIN, CORRUPT, NOT_FOUND, IO, OVERLOAD */
@@ -182,9 +184,12 @@ struct segment_store_read {
     struct segment_store *store;
     struct volume *volume;
     struct instance_id instance;
-    uint64_t position, span_bytes;
+    uint64_t position, span_bytes, block_bytes;
     uint32_t count;
     bool is_repeated;
+    bool is_alone;          /* the bytes of another read were no help */
+    struct read_span *span; /* that it is reading for others too */
+    struct read_span_waiter waiter;
     uint8_t *buffer;
     struct segment_store_rows rows;
     struct volume_open open;
@@ -319,6 +324,7 @@ struct segment_store {
     struct segment_store_move move;
     struct fair_ledger queued, reading; /* bytes by instance, see segment_store_share.c */
     uint32_t reading_count;
+    struct read_spans spans;
     bool is_scanning; /* a whole volume, for its rows: one at a time */
     struct env_space space;
     bool is_space_asked;

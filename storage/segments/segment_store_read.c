@@ -1,10 +1,12 @@
 /* READ: the blocks of a segment from `index` on that one aligned read of one volume covers. Each is
- * verified each time; one that fails twice is reported as damaged (unknown is not absent). */
+ * verified each time; one that fails twice is reported as damaged (unknown is not absent).
+ * Reads of neighbouring shards may share the bytes of one read (read_span.h). */
 #include "storage/segments/segment_store_private.h"
 
 #include "base/assert.h"
 
 #define READ_SPAN_BYTES_MAX MIB(8)
+#define SPAN_EARLIER_PARTS  16u
 
 static void read_release(struct segment_store_read *op, uint64_t size_bytes)
 {
@@ -44,7 +46,8 @@ static void read_on_io(struct env_req *req);
 
 static void read_submit(struct segment_store_read *op)
 {
-    uint64_t from = op->position - op->position % JOURNAL_PAGE_BYTES;
+    uint64_t from =
+        op->span != NULL ? op->span->from : op->position - op->position % JOURNAL_PAGE_BYTES;
 
     env_file_read(
         op->store->env, &op->req, op->volume->file, op->buffer, op->span_bytes, from, read_on_io);
@@ -52,10 +55,11 @@ static void read_submit(struct segment_store_read *op)
 
 /* Which blocks: as many as `bytes_max` allows, in one volume, not too far apart; at least one. */
 static void read_plan(struct segment_store_read *op, const struct segment *segment,
-    const struct segment_place *first, uint64_t length)
+    const struct segment_place *first, uint64_t length, uint64_t end_max)
 {
     uint64_t bytes = 0, end = first->row.position;
 
+    op->count = 0;
     op->volume = first->volume;
     op->position = first->row.position;
     for (uint64_t index = op->request.index; index < length; index++) {
@@ -65,15 +69,25 @@ static void read_plan(struct segment_store_read *op, const struct segment *segme
             place.row.position < end)
             break;
         uint64_t block_end = (uint64_t)place.row.position + place.row.bytes;
-        if (op->count > 0 && (bytes + place.row.bytes > op->request.bytes_max ||
-                                 block_end - op->position > READ_SPAN_BYTES_MAX))
+        if (op->count > 0 &&
+            (bytes + place.row.bytes > op->request.bytes_max || block_end > end_max))
             break;
         bytes += place.row.bytes;
         end = block_end;
         op->count++;
     }
+    op->block_bytes = bytes;
     op->span_bytes =
         u64_align_up(end, JOURNAL_PAGE_BYTES) - (op->position - op->position % JOURNAL_PAGE_BYTES);
+}
+
+static void span_fail(struct segment_store_read *op)
+{
+    struct read_span *span = op->span;
+
+    op->span = NULL;
+    if (span != NULL)
+        read_spans_end(&op->store->spans, span, NULL);
 }
 
 static void read_on_opened(struct volume_open *open)
@@ -84,6 +98,7 @@ static void read_on_opened(struct volume_open *open)
         read_submit(op);
         return;
     }
+    span_fail(op);
     volume_unpin(op->volume);
     read_finish(op, open->status);
 }
@@ -94,15 +109,129 @@ static bool is_admitted(const struct segment_store_read *op)
            segment_store_share_admits_read(op->store, op->instance, op->span_bytes);
 }
 
+static void read_begin(struct segment_store_read *op);
+
+/* Copies the planned blocks that match the index from a range of the volume to the beginning of the
+ * buffer, without gaps. */
+static void read_take(
+    struct segment_store_read *op, const struct segment *segment, struct bytes range, uint64_t from)
+{
+    size_t used = 0;
+
+    op->result.count = 0;
+    for (uint32_t i = 0; i < op->count; i++) {
+        uint64_t index = op->request.index + i;
+        struct segment_place place;
+
+        if (segment_find(segment, index, &place) != STATUS_OK || place.volume != op->volume ||
+            place.row.position < from + used ||
+            place.row.position - from + place.row.bytes > range.size_bytes)
+            break;
+        const uint8_t *block = range.base + (place.row.position - from);
+        if (!segment_store_read_is_block(segment, index, &place.row, block) &&
+            !(range.base != op->buffer && BUG(op->store->env, span_trusted)))
+            break;
+        memmove(op->buffer + used, block, place.row.bytes);
+        used += place.row.bytes;
+        op->result.count++;
+    }
+    op->result.blocks = bytes_make(op->buffer, used);
+}
+
+/* ---- sharing the bytes of other reads (read_span.h) ------------------------------------------ */
+
+static void span_on_read(struct read_span_waiter *waiter, bool is_read)
+{
+    struct segment_store_read *op = CONTAINER_OF(waiter, struct segment_store_read, waiter);
+
+    op->is_alone |= !is_read;
+    read_begin(op);
+}
+
+static void span_on_taken(struct env_req *req)
+{
+    read_finish(CONTAINER_OF(req, struct segment_store_read, req), STATUS_OK);
+}
+
+/* Returns false if the op has to read from the disk. Only the disk can show that a block is bad. */
+static bool span_serve(
+    struct segment_store_read *op, const struct segment *segment, const struct segment_place *first)
+{
+    struct segment_store *store = op->store;
+    struct read_span *span = read_spans_find(
+        &store->spans, first->volume->number, first->row.position, first->row.bytes);
+
+    if (span == NULL)
+        return false;
+    if (span->bytes == NULL) {
+        op->waiter.done = span_on_read;
+        read_span_wait(span, &op->waiter);
+        return true;
+    }
+    op->is_alone = true;
+    read_plan(op, segment, first, op->result.durable_length, span->from + span->size_bytes);
+    op->span_bytes = op->block_bytes;
+    if (!is_admitted(op))
+        return false;
+    op->buffer = (uint8_t *)mem_realloc(store->env->mem, NULL, op->block_bytes);
+    read_take(op, segment, bytes_make(span->bytes, span->size_bytes), span->from);
+    if (op->result.count == 0) {
+        mem_free(store->env->mem, op->buffer);
+        op->buffer = NULL;
+        return false;
+    }
+    fair_ledger_add(&store->reading, store->env->mem, op->instance.value, op->span_bytes);
+    volume_rows_touch(op->volume);
+    env_defer(store->env, &op->req, span_on_taken);
+    return true;
+}
+
+/* Shares the planned read if most of its bytes are those of others. It then begins a little
+ * earlier, because the next blocks of the other shards may lie just before its own. */
+static void span_begin(struct segment_store_read *op)
+{
+    uint64_t from = op->position - op->position % JOURNAL_PAGE_BYTES;
+    uint64_t earlier_bytes =
+        u64_min(from, u64_align_up(op->span_bytes / SPAN_EARLIER_PARTS, JOURNAL_PAGE_BYTES));
+
+    if (!op->may_share || op->is_alone || op->count == 1 || op->span_bytes < 2 * op->block_bytes ||
+        !segment_store_share_admits_read(op->store, op->instance, op->span_bytes + earlier_bytes))
+        return;
+    op->span = read_spans_begin(&op->store->spans, op->volume->number, from - earlier_bytes,
+        op->span_bytes + earlier_bytes);
+    if (op->span != NULL)
+        op->span_bytes += earlier_bytes;
+}
+
+/* The op gives its bytes away, and then takes its blocks as the others do. */
+static void span_give(struct segment_store_read *op)
+{
+    struct read_span *span = op->span;
+    uint8_t *buffer = op->buffer;
+
+    volume_unpin(op->volume);
+    read_release(op, op->span_bytes);
+    op->span_bytes = 0;
+    op->buffer = NULL;
+    op->span = NULL;
+    op->waiter.done = span_on_read;
+    read_span_wait(span, &op->waiter);
+    read_spans_end(&op->store->spans, span, buffer);
+}
+
+/* ---- reading from the disk ------------------------------------------------------------------- */
+
 static void read_blocks(
     struct segment_store_read *op, const struct segment *segment, const struct segment_place *first)
 {
     struct segment_store *store = op->store;
 
-    read_plan(op, segment, first, op->result.durable_length);
+    if (op->may_share && !op->is_alone && span_serve(op, segment, first))
+        return;
+    read_plan(
+        op, segment, first, op->result.durable_length, first->row.position + READ_SPAN_BYTES_MAX);
     if (!is_admitted(op)) { /* One block may still fit into the reserve. */
-        op->count = 0;
-        read_plan(op, segment, first, op->request.index + 1);
+        read_plan(op, segment, first, op->request.index + 1, 0);
     }
     if (!is_admitted(op)) {
         segment_store_share_note_refused_read(store, op->instance);
@@ -110,6 +239,7 @@ static void read_blocks(
         read_refuse(op, STATUS_OVERLOAD);
         return;
     }
+    span_begin(op);
     fair_ledger_add(&store->reading, store->env->mem, op->instance.value, op->span_bytes);
     volume_pin(op->volume);
     volume_rows_touch(op->volume);
@@ -119,8 +249,6 @@ static void read_blocks(
     if (volumes_file_open(&op->open))
         read_submit(op);
 }
-
-static void read_begin(struct segment_store_read *op);
 
 static void read_on_rows(struct segment_store_rows *rows)
 {
@@ -210,7 +338,8 @@ void segment_store_read(struct segment_store *store, struct segment_store_read *
     op->buffer = NULL;
     op->count = 0;
     op->span_bytes = 0;
-    op->is_repeated = false;
+    op->span = NULL;
+    op->is_repeated = op->is_alone = false;
     store->stats.reads++;
     store->reading_count++;
     read_begin(op);
@@ -225,31 +354,6 @@ bool segment_store_read_is_block(const struct segment *segment, uint64_t index,
     return block_verify(bytes_make(bytes, row->bytes), &header, &block_bytes) == STATUS_OK &&
            block_bytes == row->bytes && header.index == index &&
            segment_equal(header.segment, segment->id) && header.chain == row->chain;
-}
-
-/* Moves the blocks that match the index to the beginning of the buffer, without gaps. */
-static void read_take(struct segment_store_read *op, const struct segment *segment)
-{
-    uint64_t from = op->position - op->position % JOURNAL_PAGE_BYTES;
-    size_t used = 0;
-
-    op->result.count = 0;
-    for (uint32_t i = 0; i < op->count; i++) {
-        uint64_t index = op->request.index + i;
-        struct segment_place place;
-
-        if (segment_find(segment, index, &place) != STATUS_OK || place.volume != op->volume ||
-            place.row.position < from + used ||
-            place.row.position - from + place.row.bytes > op->span_bytes)
-            break;
-        const uint8_t *block = op->buffer + (place.row.position - from);
-        if (!segment_store_read_is_block(segment, index, &place.row, block))
-            break;
-        memmove(op->buffer + used, block, place.row.bytes);
-        used += place.row.bytes;
-        op->result.count++;
-    }
-    op->result.blocks = bytes_make(op->buffer, used);
 }
 
 /* It was moved, or written again, while it was read. */
@@ -324,7 +428,12 @@ static void read_on_io(struct env_req *req)
     struct segment *segment = segment_table_find(&store->table, op->request.segment);
 
     if (req->status != STATUS_OK) {
+        span_fail(op);
         read_failed(op, segment);
+        return;
+    }
+    if (op->span != NULL) {
+        span_give(op);
         return;
     }
     enum status status = read_is_valid(op, segment);
@@ -336,7 +445,8 @@ static void read_on_io(struct env_req *req)
             read_finish(op, status);
         return;
     }
-    read_take(op, segment);
+    read_take(op, segment, bytes_make(op->buffer, op->span_bytes),
+        op->position - op->position % JOURNAL_PAGE_BYTES);
     if (op->result.count == 0 && !op->is_repeated) {
         op->is_repeated = true; /* the transfer, or the disk? */
         read_submit(op);

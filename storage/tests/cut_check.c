@@ -37,6 +37,7 @@ static void read_segment(struct cut_run *run, struct model_segment *segment, str
 
         op->read.request =
             (struct storage_read_request){ segment->id, index, (uint32_t)cut_draw(run, 1, 40000) };
+        op->read.may_share = op->read.request.bytes_max % 4 != 0;
         op->read.done = cut_op_on_read;
         op->read.context = op;
         run->is_done = false;
