@@ -4,13 +4,13 @@
 #include "base/assert.h"
 #include "base/list.h"
 
-#define KEPT_MS 500u /* at least, if there is space */
+#define KEPT_MS 500u /* and at most twice as long */
 
 static void drop(struct read_spans *spans, struct read_span *span)
 {
     ASSERT(span->waiters == NULL);
     if (span->bytes != NULL)
-        spans->used_bytes -= span->size_bytes;
+        fair_ledger_remove(&spans->used, spans->env->mem, span->instance, span->size_bytes);
     DL_DELETE(spans->all, span);
     mem_free(spans->env->mem, span->bytes);
     mem_free(spans->env->mem, span);
@@ -23,8 +23,15 @@ static void evict(struct read_spans *spans, uint64_t bytes_max)
 
     DL_FOREACH_SAFE(spans->all, span, next)
     {
-        if (span->bytes != NULL && (spans->used_bytes > bytes_max || span->until_ms <= now_ms))
+        if (span->bytes != NULL && span->until_ms <= now_ms)
             drop(spans, span);
+    }
+    while (spans->used.total > bytes_max) {
+        uint64_t largest = fair_ledger_largest(&spans->used)->tenant;
+
+        for (span = spans->all; span->bytes == NULL || span->instance != largest;)
+            span = span->next;
+        drop(spans, span);
     }
 }
 
@@ -56,14 +63,16 @@ struct read_span *read_spans_find(
     return read != NULL ? read : coming;
 }
 
-struct read_span *read_spans_begin(
-    struct read_spans *spans, uint32_t volume, uint64_t from, uint64_t size_bytes)
+struct read_span *read_spans_begin(struct read_spans *spans, uint64_t instance, uint32_t volume,
+    uint64_t from, uint64_t size_bytes)
 {
     if (size_bytes > spans->bytes_max)
         return NULL;
     struct read_span *span = (struct read_span *)mem_alloc(spans->env->mem, sizeof(*span));
 
-    *span = (struct read_span){ .volume = volume, .from = from, .size_bytes = size_bytes };
+    *span = (struct read_span){
+        .instance = instance, .volume = volume, .from = from, .size_bytes = size_bytes
+    };
     DL_APPEND(spans->all, span);
     return span;
 }
@@ -86,8 +95,8 @@ void read_spans_end(struct read_spans *spans, struct read_span *span, uint8_t *b
         evict(spans, spans->bytes_max - span->size_bytes);
         span->bytes = bytes;
         span->until_ms = env_now_ms(spans->env) + KEPT_MS;
-        spans->used_bytes += span->size_bytes;
-        ASSERT(spans->used_bytes <= spans->bytes_max);
+        fair_ledger_add(&spans->used, spans->env->mem, span->instance, span->size_bytes);
+        ASSERT(spans->used.total <= spans->bytes_max);
         env_timer_after_ms(spans->env, &spans->timer, KEPT_MS + 1, on_timer);
     }
     DL_FOREACH_SAFE(waiters, waiter, next)

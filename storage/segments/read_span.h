@@ -9,6 +9,7 @@
 #pragma once
 
 #include "base/env.h"
+#include "base/fair_share.h"
 
 struct read_span_waiter {
     struct read_span_waiter *prev, *next;
@@ -17,7 +18,8 @@ struct read_span_waiter {
 
 struct read_span {
     struct read_span *prev, *next;
-    uint32_t volume; /* its number */
+    uint64_t instance; /* whose read it was; the one with the most bytes loses its oldest span */
+    uint32_t volume;   /* its number */
     uint64_t from, size_bytes;
     uint8_t *bytes; /* NULL: it is being read */
     uint64_t until_ms;
@@ -31,7 +33,7 @@ struct read_spans {
 
     /* private */
     struct read_span *all; /* oldest first */
-    uint64_t used_bytes;
+    struct fair_ledger used;
     struct env_timer timer;
 };
 
@@ -39,8 +41,8 @@ struct read_spans {
 struct read_span *read_spans_find(
     const struct read_spans *spans, uint32_t volume, uint64_t position, uint64_t size_bytes);
 /* Announces a read. Returns NULL if it is too large to keep. */
-struct read_span *read_spans_begin(
-    struct read_spans *spans, uint32_t volume, uint64_t from, uint64_t size_bytes);
+struct read_span *read_spans_begin(struct read_spans *spans, uint64_t instance, uint32_t volume,
+    uint64_t from, uint64_t size_bytes);
 void read_span_wait(struct read_span *span, struct read_span_waiter *waiter);
 /* Takes over `bytes`, which is NULL if the read has failed, and calls the waiters in order. */
 void read_spans_end(struct read_spans *spans, struct read_span *span, uint8_t *bytes);

@@ -187,7 +187,8 @@ struct segment_store_read {
     uint64_t position, span_bytes, block_bytes;
     uint32_t count;
     bool is_repeated;
-    bool is_alone;          /* the bytes of another read were no help */
+    bool is_alone;  /* the bytes of another read were no help */
+    bool has_given; /* its bytes to the others; it was admitted for more than its own blocks */
     struct read_span *span; /* that it is reading for others too */
     struct read_span_waiter waiter;
     uint8_t *buffer;

@@ -164,6 +164,8 @@ static bool span_serve(
     if (span == NULL)
         return false;
     if (span->bytes == NULL) {
+        if (op->request.bytes_max < 2 * (uint64_t)first->row.bytes)
+            return false; /* One block must not wait for a long range, which may have a bad page. */
         op->waiter.done = span_on_read;
         read_span_wait(span, &op->waiter);
         return true;
@@ -171,7 +173,7 @@ static bool span_serve(
     op->is_alone = true;
     read_plan(op, segment, first, op->result.durable_length, span->from + span->size_bytes);
     op->span_bytes = op->block_bytes;
-    if (!is_admitted(op))
+    if (!op->has_given && !is_admitted(op))
         return false;
     op->buffer = (uint8_t *)mem_realloc(store->env->mem, NULL, op->block_bytes);
     read_take(op, segment, bytes_make(span->bytes, span->size_bytes), span->from);
@@ -197,8 +199,8 @@ static void span_begin(struct segment_store_read *op)
     if (!op->may_share || op->is_alone || op->count == 1 || op->span_bytes < 2 * op->block_bytes ||
         !segment_store_share_admits_read(op->store, op->instance, op->span_bytes + earlier_bytes))
         return;
-    op->span = read_spans_begin(&op->store->spans, op->volume->number, from - earlier_bytes,
-        op->span_bytes + earlier_bytes);
+    op->span = read_spans_begin(&op->store->spans, op->instance.value, op->volume->number,
+        from - earlier_bytes, op->span_bytes + earlier_bytes);
     if (op->span != NULL)
         op->span_bytes += earlier_bytes;
 }
@@ -214,6 +216,7 @@ static void span_give(struct segment_store_read *op)
     op->span_bytes = 0;
     op->buffer = NULL;
     op->span = NULL;
+    op->has_given = true;
     op->waiter.done = span_on_read;
     read_span_wait(span, &op->waiter);
     read_spans_end(&op->store->spans, span, buffer);
@@ -230,9 +233,8 @@ static void read_blocks(
         return;
     read_plan(
         op, segment, first, op->result.durable_length, first->row.position + READ_SPAN_BYTES_MAX);
-    if (!is_admitted(op)) { /* One block may still fit into the reserve. */
+    if (!is_admitted(op)) /* One block may still fit into the reserve. */
         read_plan(op, segment, first, op->request.index + 1, 0);
-    }
     if (!is_admitted(op)) {
         segment_store_share_note_refused_read(store, op->instance);
         op->span_bytes = 0;
@@ -339,7 +341,7 @@ void segment_store_read(struct segment_store *store, struct segment_store_read *
     op->count = 0;
     op->span_bytes = 0;
     op->span = NULL;
-    op->is_repeated = op->is_alone = false;
+    op->is_repeated = op->is_alone = op->has_given = false;
     store->stats.reads++;
     store->reading_count++;
     read_begin(op);
@@ -410,6 +412,13 @@ static void read_failed(struct segment_store_read *op, struct segment *segment)
     store->stats.reads_failed++;
     LOG_EVENT(store->env, LOG_WARN, "read.failed", "volume=%u position=%llu status=%s",
         op->volume->number, (unsigned long long)op->position, status_name(op->req.status));
+    if (op->span != NULL) { /* The bad page may lie before its own blocks. */
+        span_fail(op);
+        volume_unpin(op->volume);
+        op->is_alone = true;
+        read_restart(op);
+        return;
+    }
     if (read_alone(op, segment))
         return;
     volume_unpin(op->volume);
@@ -428,7 +437,6 @@ static void read_on_io(struct env_req *req)
     struct segment *segment = segment_table_find(&store->table, op->request.segment);
 
     if (req->status != STATUS_OK) {
-        span_fail(op);
         read_failed(op, segment);
         return;
     }

@@ -244,8 +244,10 @@ void raw_block_prefetch_queue(const struct raw_block *block, struct topic_id top
 
 uint64_t raw_block_memory_bytes(const struct raw_block *block)
 {
-    return sizeof(*block) + block->capacity_bytes +
-           block->message_capacity * sizeof(block->messages[0]);
+    uint64_t entry_count = (block->holds_raw ? expected_messages(block->record_count) : 0) +
+                           (holds_messages(block) ? 0 : block->message_capacity);
+
+    return sizeof(*block) + block->capacity_bytes + entry_count * sizeof(block->messages[0]);
 }
 
 /* ---- the cache ------------------------------------------------------------------------------- */

@@ -98,7 +98,7 @@ Test(read_span, a_read_that_tests_the_disk_shares_nothing)
 Test(read_span, an_idle_node_keeps_nothing)
 {
     cr_assert_eq(read_shard(1, 0), BLOCKS);
-    cr_expect_gt(fixture.store->spans.used_bytes, 0);
+    cr_expect_gt(fixture.store->spans.used.total, 0);
     segment_store_fixture_pass(&fixture, 600);
     cr_expect_null(fixture.store->spans.all);
 }
@@ -106,10 +106,49 @@ Test(read_span, an_idle_node_keeps_nothing)
 Test(read_span, a_new_range_evicts_the_oldest)
 {
     cr_assert_eq(read_shard(1, 2), BLOCKS - 2);
-    fixture.store->spans.bytes_max = 3 * fixture.store->spans.used_bytes / 2;
+    fixture.store->spans.bytes_max = 3 * fixture.store->spans.used.total / 2;
     cr_assert_eq(read_shard(1, 0), BLOCKS);
     cr_expect_null(fixture.store->spans.all->next);
-    cr_expect_leq(fixture.store->spans.used_bytes, fixture.store->spans.bytes_max);
+    cr_expect_leq(fixture.store->spans.used.total, fixture.store->spans.bytes_max);
+}
+
+Test(read_span, a_greedy_instance_evicts_its_own_ranges)
+{
+    struct read_spans *spans = &fixture.store->spans;
+
+    for (uint32_t volume = 1; volume <= 100; volume++) {
+        struct read_span *span = read_spans_begin(spans, volume == 1 ? 1 : 2, volume, 0, KIB(256));
+
+        read_spans_end(spans, span, (uint8_t *)mem_alloc(fixture.env->mem, KIB(256)));
+    }
+    cr_expect_not_null(read_spans_find(spans, 1, 0, 1));
+    cr_expect_null(read_spans_find(spans, 2, 0, 1));
+    cr_expect_not_null(read_spans_find(spans, 100, 0, 1));
+}
+
+Test(read_span, a_read_from_the_disk_is_not_refused_afterwards)
+{
+    struct reading first, second;
+
+    begin(&first, 0, 0);
+    begin(&second, 1, 0);
+    fixture.store->options.read_bytes_limit = 1;
+    cr_expect_eq(end(&first), BLOCKS);
+    (void)end(&second);
+}
+
+Test(read_span, one_block_waits_for_no_range)
+{
+    struct reading range, one = { .op = { .request = { shards[1].segment, 0, 1 },
+                                      .may_share = true,
+                                      .done = on_read,
+                                      .context = &shards[1] } };
+
+    begin(&range, 0, 0);
+    segment_store_read(fixture.store, &one.op);
+    cr_expect_null(fixture.store->spans.all->waiters);
+    cr_expect_eq(end(&one), 1);
+    cr_expect_eq(end(&range), BLOCKS);
 }
 
 Test(read_span, neighbours_wait_for_a_read_in_flight)
@@ -130,7 +169,7 @@ Test(read_span, waiters_read_alone_after_a_failure)
     segment_store_fixture_fail_some_reads(&fixture, NULL, 1);
     begin(&first, 0, 0);
     begin(&second, 1, 0);
-    cr_expect_eq(end(&first), 1);
+    cr_expect_eq(end(&first), BLOCKS);
     cr_expect_eq(end(&second), BLOCKS);
 }
 
