@@ -264,10 +264,27 @@ def test_life_cycle(cluster, tofu, new_application):
     tofu.edit("force_destroy = false", "force_destroy = true")
     tofu.edit('"FIFO"\n}\nresource "tidemq_group"', '"FIFO"\n  force_destroy = true\n}\nresource "tidemq_group"')
     tofu.apply()
-    assert "removes messages" in tofu.apply("-destroy")
+    output = tofu.apply("-destroy")
+    assert "removes messages" in output and "Warning: all messages of topic orders were removed" in output
     assert [one["instance"] for one in cluster.query("instance", "list")] == ["default"]
     assert tofu.run("state", "list") == ""
     tofu.assert_hides(outputs["secret_key"], tofu.environment["TIDEMQ_API_KEY"])
+
+
+def test_too_few_storage_nodes(cluster, tofu):
+    """An instance that takes no messages gives a warning. Its messages cannot be counted, so only force destroys it."""
+    tofu.edit("replicas    = 1", "replicas    = 3")
+    assert "Warning: instance shop takes no messages" in tofu.apply()
+
+    output = tofu.apply("-destroy", status=1)
+    assert "messages of topic shop/orders cannot be counted" in output and "force_destroy = true" in output
+    assert set(IDS) <= set(tofu.run("state", "list").split())
+
+    tofu.edit("force_destroy = false", "force_destroy = true")
+    tofu.edit('"FIFO"\n}\nresource "tidemq_group"', '"FIFO"\n  force_destroy = true\n}\nresource "tidemq_group"')
+    tofu.apply()
+    assert "Deleting topic shop/orders may remove messages" in tofu.apply("-destroy")
+    assert [one["instance"] for one in cluster.query("instance", "list")] == ["default"]
 
 
 def test_drift(cluster, tofu):
@@ -307,7 +324,8 @@ def test_changes(cluster, tofu):
                      ("queues    = 2", "queues    = 3"), ('  max_storage = "500Gi"\n', ""), ('["PUB", "sub"]', '["sub", "get"]'),
                      ('name     = "app"', 'name     = "app"\n  secret_version = 2\n  keep_old = "1h"\n  admin = true')):
         tofu.edit(old, new)
-    assert "A shorter retention removes messages" in tofu.apply()
+    output = tofu.apply()
+    assert "A shorter retention removes messages" in output and "Warning: the retention shrinks" in output
     tofu.assert_settled()
     assert cluster.query("instance", "show", "shop")["mode"] == "cumulative"
     assert cluster.query("topic", "show", "orders", "--instance", "shop")["queues"] == 3

@@ -79,6 +79,23 @@ func Path(instance string, segments ...string) string {
 	return path
 }
 
+type warnKey struct{}
+
+// WithWarnings returns a context whose calls pass the warning of each successful answer to warn.
+func WithWarnings(ctx context.Context, warn func(warning string)) context.Context {
+	return context.WithValue(ctx, warnKey{}, warn)
+}
+
+func passWarning(ctx context.Context, body []byte) {
+	var answer struct {
+		Warning string `json:"warning"`
+	}
+	// A list does not decode, and has no warning.
+	if warn, ok := ctx.Value(warnKey{}).(func(string)); ok && json.Unmarshal(body, &answer) == nil && answer.Warning != "" {
+		warn(answer.Warning)
+	}
+}
+
 // Call makes a request, and decodes its answer into out. It retries after the statuses 429 and 503.
 // It does not retry after 504 or a broken connection, because the change may have happened.
 func (c *Client) Call(ctx context.Context, method, path string, parameters Object, out any) error {
@@ -94,6 +111,7 @@ func (c *Client) Call(ctx context.Context, method, path string, parameters Objec
 			if decoder.Decode(out) != nil {
 				return fmt.Errorf("the answer to %s %s is not the API's JSON: check the endpoint", method, path)
 			}
+			passWarning(ctx, body)
 			return nil
 		}
 		refusal := newError(status, body, parameters)

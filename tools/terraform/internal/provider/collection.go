@@ -4,7 +4,6 @@ package provider
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -13,7 +12,7 @@ import (
 	"tidemq.internal/terraform/internal/api"
 )
 
-var errHasMessages = errors.New("to delete its messages too, apply force_destroy = true first")
+const forceAdvice = "To delete it with all its messages, apply force_destroy = true first."
 
 type collection struct {
 	noun       string // "instance", "topic", "group" or "user"
@@ -128,25 +127,22 @@ func (c collection) update(ctx context.Context, client *api.Client, prior, plann
 	return actual, err
 }
 
-func (c collection) remove(ctx context.Context, client *api.Client, prior record) error {
-	_, err := c.delete(ctx, client, prior, false)
-	return err
+// isProtected returns true if an object may be deleted only while it is known to have no messages.
+func (c collection) isProtected(object record) bool {
+	return object[forceAttribute.name] != "true" &&
+		slices.ContainsFunc(c.attributes, func(a attribute) bool { return a.name == forceAttribute.name })
 }
 
-// delete returns errHasMessages if an object that lacks force_destroy is not empty.
-func (c collection) delete(ctx context.Context, client *api.Client, prior record, isDryRun bool) (api.Object, error) {
-	isProtected := prior[forceAttribute.name] != "true" &&
-		slices.ContainsFunc(c.attributes, func(a attribute) bool { return a.name == forceAttribute.name })
+func (c collection) remove(ctx context.Context, client *api.Client, prior record) error {
 	parameters := api.Object{"confirm": prior["name"]}
-	if isProtected {
+	if c.isProtected(prior) {
 		parameters["ifEmpty"] = true
 	}
-	if isDryRun {
-		parameters["dryRun"] = true
+	_, err := c.call(ctx, client, http.MethodDelete, prior, parameters)
+	// The status 503 also has causes that force_destroy does not overcome.
+	isUncounted := api.HasStatus(err, http.StatusServiceUnavailable) && strings.Contains(err.Error(), "could not be counted")
+	if c.isProtected(prior) && (isUncounted || api.HasStatus(err, http.StatusConflict)) {
+		return fmt.Errorf("%w\n%s", err, forceAdvice)
 	}
-	answer, err := c.call(ctx, client, http.MethodDelete, prior, parameters)
-	if isProtected && api.HasStatus(err, http.StatusConflict) {
-		return nil, fmt.Errorf("%w; %w", err, errHasMessages)
-	}
-	return answer, err
+	return err
 }

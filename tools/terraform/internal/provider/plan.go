@@ -4,14 +4,15 @@ package provider
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 
+	"tidemq.internal/terraform/internal/api"
 	"tidemq.internal/terraform/internal/canonical"
 )
 
@@ -89,9 +90,9 @@ func (m *managed) warnOfShorterLimits(before, after record, diagnostics *diag.Di
 	}
 }
 
-// previewRemoval makes a dry run of a deletion. A refusal fails the plan, because otherwise Terraform
-// would delete the users and groups before it reaches the topic that is protected. Other failures are
-// ignored: a viewer may plan but not make a dry run, and the deletion itself checks again.
+// previewRemoval makes a dry run of a deletion. If the deletion would be refused, the plan fails, because
+// otherwise Terraform would delete the users and groups before it reaches the topic that is protected.
+// Other failures are ignored: a viewer may plan but not make a dry run, and the deletion itself checks again.
 func (m *managed) previewRemoval(ctx context.Context, prior record, diagnostics *diag.Diagnostics) {
 	objects, hasMessages := m.remote.(collection) // Users and rules have other remotes.
 	if !hasMessages || m.client == nil {
@@ -99,10 +100,22 @@ func (m *managed) previewRemoval(ctx context.Context, prior record, diagnostics 
 	}
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
-	answer, err := objects.delete(ctx, m.client, prior, true)
-	if errors.Is(err, errHasMessages) {
-		diagnostics.AddError("The "+m.name+" has messages", err.Error())
-	} else if removed, ok := whole.decode(answer, "removes"); ok && removed != "0" {
-		diagnostics.AddWarning("Deleting "+m.name+" "+prior["id"]+" removes messages", fmt.Sprint(answer["warning"]))
+	// With ifEmpty, an incomplete count would be the status 503, which the client retries until the timeout.
+	answer, err := objects.call(ctx, m.client, http.MethodDelete, prior, api.Object{"dryRun": true})
+	removed, _ := whole.decode(answer, "removes")
+	isCounted, isEmpty := answer["removesComplete"] != false, removed == "" || removed == "0"
+	subject, isProtected := m.name+" "+prior["id"], objects.isProtected(prior)
+	switch {
+	case isProtected && api.HasStatus(err, http.StatusConflict):
+		diagnostics.AddError("The "+subject+" cannot be deleted", err.Error())
+	case isProtected && !isEmpty:
+		diagnostics.AddError("The "+subject+" has messages", fmt.Sprintf("Messages counted: %s. %s", removed, forceAdvice))
+	case isProtected && !isCounted:
+		diagnostics.AddError("The messages of "+subject+" cannot be counted",
+			"It is deleted only if it is known to be empty. Run `tidectl cluster health` to find the cause, and try again. "+forceAdvice)
+	case !isEmpty:
+		diagnostics.AddWarning("Deleting "+subject+" removes messages", fmt.Sprint(answer["warning"]))
+	case !isCounted:
+		diagnostics.AddWarning("Deleting "+subject+" may remove messages", fmt.Sprint(answer["warning"]))
 	}
 }

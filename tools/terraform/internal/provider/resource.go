@@ -46,6 +46,12 @@ func store(ctx context.Context, target interface {
 	}
 }
 
+// showingWarnings returns a context in which each warning of the API becomes one of Terraform. The text
+// is the summary, because Terraform shows only the first of the warnings that share a summary.
+func showingWarnings(ctx context.Context, diagnostics *diag.Diagnostics) context.Context {
+	return api.WithWarnings(ctx, func(warning string) { diagnostics.AddWarning(warning, "") })
+}
+
 func (m *managed) Metadata(_ context.Context, req resource.MetadataRequest, resp *resource.MetadataResponse) {
 	resp.TypeName = req.ProviderTypeName + "_" + m.name
 }
@@ -78,6 +84,7 @@ func (m *managed) ValidateConfig(ctx context.Context, req resource.ValidateConfi
 }
 
 func (m *managed) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
+	ctx = showingWarnings(ctx, &resp.Diagnostics)
 	planned := load(ctx, req.Plan, &resp.Diagnostics)
 	actual, err := m.remote.create(ctx, m.client, m.attributes.record(planned))
 	if errors.Is(err, errExists) {
@@ -107,6 +114,7 @@ func (m *managed) Read(ctx context.Context, req resource.ReadRequest, resp *reso
 }
 
 func (m *managed) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
+	ctx = showingWarnings(ctx, &resp.Diagnostics)
 	prior, planned := load(ctx, req.State, &resp.Diagnostics), load(ctx, req.Plan, &resp.Diagnostics)
 	actual, err := m.remote.update(ctx, m.client, m.attributes.record(prior), m.attributes.record(planned))
 	if err != nil {
@@ -117,6 +125,7 @@ func (m *managed) Update(ctx context.Context, req resource.UpdateRequest, resp *
 }
 
 func (m *managed) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
+	ctx = showingWarnings(ctx, &resp.Diagnostics)
 	prior := m.attributes.record(load(ctx, req.State, &resp.Diagnostics))
 	if err := m.remote.remove(ctx, m.client, prior); err != nil && !errors.Is(err, errGone) {
 		resp.Diagnostics.AddError("Could not delete the "+m.name, err.Error())
