@@ -118,7 +118,7 @@ function(tide_find_requirements)
     endif()
     if(unmet)
         list(JOIN unmet ", " unmet)
-        message(FATAL_ERROR "The build needs ${unmet}: run tools/setup, or use the portable archive (docs/operating/install.md).")
+        message(FATAL_ERROR "The build needs ${unmet}: run tools/setup, or build the portable archive on another machine (docs/operating/install.md).")
     endif()
 endfunction()
 

@@ -17,7 +17,7 @@ refuse() {
 for folder in /usr/local /etc /var/lib; do
     [ -w $folder ] || refuse "$folder is not writable: make it writable, or run bin/tidectl from this folder"
 done
-sha256sum -c SHA256SUMS >/dev/null 2>&1 || refuse "some files are damaged or missing: download and unpack the archive again"
+sha256sum -c SHA256SUMS >/dev/null 2>&1 || refuse "some files are damaged or missing: unpack the archive again, from a new copy if this repeats"
 version=$(bin/tidemq-meta --version)
 
 getent group tidemq >/dev/null || groupadd --system tidemq
