@@ -100,7 +100,10 @@ class Disk:
 
 
 class Cgroup:
-    """One limit, in version 1 or 2 of control groups. The keeper removes the groups that are listed in `register`."""
+    """One limit, in version 1 or 2 of control groups. A scenario's keeper removes the groups that are listed in `register`.
+
+    A caller outside a scenario has no such keeper, and must remove `path` itself.
+    """
 
     def __init__(self, controller: str, register: Path) -> None:
         parent = cgroup_parent(controller)
