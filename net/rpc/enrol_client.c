@@ -169,6 +169,7 @@ static void on_greeting(struct enrol_client *client, struct bytes answer)
     }
     (void)text_copy(client->ca, sizeof(client->ca), greeting.ca);
     note(client, STATUS_AGAIN, ": it has not answered");
+    client->has_reason = false;
     client->is_greeted = client->is_told = true;
 }
 
@@ -193,19 +194,31 @@ static void on_grant(struct enrol_client *client, struct bytes answer)
     client->is_over = true;
 }
 
+/* A redirect says nothing about why the join waits, so it keeps the reason of an earlier attempt.
+ * Attempts alternate between the follower and the leader, and either may be the last. */
+static void on_redirect(struct enrol_client *client, struct bytes answer)
+{
+    struct env_address leader;
+
+    client->is_told =
+        text_parse_address(answer, leader.host, sizeof(leader.host), &leader.port) == STATUS_OK;
+    if (!client->is_told) {
+        note(client, STATUS_NOT_LEADER, ": the metadata service has no leader");
+        client->has_reason = false;
+        return;
+    }
+    client->target = leader;
+    if (!client->has_reason)
+        note(client, STATUS_NOT_LEADER, ": it is the leader, but has not answered yet");
+}
+
 static void on_refusal(struct enrol_client *client, enum status status, struct bytes answer)
 {
     const char *refusal = tls_context_refusal(client->tls);
-    struct env_address leader;
     struct meta_answer said;
 
-    if (status == STATUS_NOT_LEADER) {
-        note(client, status, ": the metadata service has no leader");
-        client->is_told =
-            text_parse_address(answer, leader.host, sizeof(leader.host), &leader.port) == STATUS_OK;
-        if (client->is_told)
-            client->target = leader;
-    } else if (meta_answer_decode(answer, &said) == STATUS_OK && said.text.size_bytes > 0) {
+    client->has_reason = true;
+    if (meta_answer_decode(answer, &said) == STATUS_OK && said.text.size_bytes > 0) {
         note(client, status, ": %.*s", (int)said.text.size_bytes, (const char *)said.text.base);
     } else if (refusal[0] != 0 && client->is_greeted) {
         note(client, STATUS_UNAVAILABLE, ": %s", refusal);
@@ -250,7 +263,9 @@ static void on_answer(struct rpc_call *call)
     struct enrol_client *client = CONTAINER_OF(call, struct enrol_client, call);
 
     client->is_told = false;
-    if (call->status != STATUS_OK)
+    if (call->status == STATUS_NOT_LEADER)
+        on_redirect(client, call->answer);
+    else if (call->status != STATUS_OK)
         on_refusal(client, call->status, call->answer);
     else if (call->method == META_GREET)
         on_greeting(client, call->answer);

@@ -42,6 +42,7 @@ struct enrol_client {
     struct env_address target;
     uint32_t attempt_count;
     bool is_greeted, is_told, is_over;
+    bool has_reason;   /* `why` has a failure that a redirect does not disprove */
     uint64_t asked_ms; /* by the wall clock */
     char ca[ENROL_PEM_BYTES_MAX + 1];
     uint8_t bytes[ENROL_BYTES_MAX];

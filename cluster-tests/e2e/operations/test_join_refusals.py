@@ -4,7 +4,8 @@ import os
 
 import pytest
 from harness.joined import Joined
-from joining import assert_enrols, assert_refused, start_first_voter
+from harness.wait import wait_until
+from joining import add_two_voters, assert_enrols, assert_refused, enrol, start_first_voter
 from node_tools import faketime
 
 pytestmark = [pytest.mark.merge, pytest.mark.setup("check")]
@@ -53,6 +54,20 @@ def test_a_refused_join_does_not_use_its_token(joined):
     assert_refused(joined, "--join-wait has expired", *node, "--join", joined.at(1, 8), "--join-wait", "300ms")
     assert_refused(joined, "port of a metadata node", *node, "--join", joined.at(1, 3), "--join-wait", "1500ms")
     assert "clocks_apart" in assert_enrols(joined, "storage-2", *node, **faketime(), FAKETIME="-3h")
+
+
+def test_a_redirect_does_not_hide_why_a_join_waits(joined):
+    """Attempts alternate between a follower and the leader. The log names the reason of the eighth, which goes to the follower."""
+    start_first_voter(joined)
+    joined.join("storage", 1)
+    joined.await_serving("storage", 1)
+    add_two_voters(joined)
+    joined.processes["s1"].kill()
+    node = ("x", "storage", "--token", joined.token("storage"), "--name", "storage-1")
+    wait_until(lambda: "silent node" in enrol(joined, *node, "--join-wait", "300ms").stderr, "the node is not seen as silent")
+    follower = joined.at(3 if joined.query("cluster", "status")["leader"] == "meta-2" else 2, 1)
+    done = enrol(joined, *node, "--join", follower, "--join-wait", "3s")
+    assert done.returncode == 1 and "silent node" in done.stderr and "no leader" not in done.stderr, done.stderr
 
 
 def test_another_cluster_is_refused(joined, folder, cleanup):
