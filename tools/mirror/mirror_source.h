@@ -146,7 +146,7 @@ struct mirror_catalog {
     uint32_t topic_count, group_count;
 
     /* Only a TideMQ source has these. */
-    struct meta_instance instance;   /* its settings that a standby copies, as they are stored */
+    struct meta_instance instance;   /* its name, and the stored settings that a standby copies */
     struct mirror_lite *lites;       /* the selected ones */
     struct meta_group *other_groups; /* those that the selection leaves out */
     uint32_t lite_count, other_group_count;
@@ -222,6 +222,7 @@ struct mirror_pair {
 struct mirror_users_step {
     /* in */
     bool is_read_only; /* nothing is copied, and each user that would be is told as a gap */
+    bool is_plan;      /* with is_read_only: reads no secret, and tells only of taken keys */
     /* Called in each step for each user that is a gap. It must not run the loop. */
     void (*tell)(void *context, struct bytes access_key, const struct mirror_problem *problem);
     void *context;

@@ -71,6 +71,30 @@ def test_user_on_both_sides(source, cluster, follow):
     assert mirror.process.stop() == 0
 
 
+def test_a_taken_key_in_the_plan_and_the_verification(source, cluster):
+    """The plan foretells the gap. A verification omits the stored gap when its cause is gone."""
+    def gaps(*flags):
+        return [gap["subject"] for gap in cluster.report("mirror", "status", *flags, *source_flags(source))["gaps"]]
+    for side, user in (source, "twice"), (cluster, "twice"), (source, "once"):
+        side.run("user", "create", user)
+    notes = cluster.query("mirror", "plan", *source_flags(source))["notes"]
+    assert [note["subject"] for note in notes if note["code"] == "user_taken"] == ["user twice"]
+    cluster.expect(CONFLICT, "user twice cannot be copied", "mirror", "run", "--until-caught-up", *source_flags(source))
+    assert gaps("--verify") == ["user twice"]
+    source.run("user", "delete", "twice", "--yes")
+    assert gaps() == ["user twice"] and gaps("--verify") == []
+
+
+def test_the_plan_asks_only_for_what_the_target_lacks(source, cluster):
+    def advice(*flags):
+        notes = cluster.query("mirror", "plan", *flags, *source_flags(source))["notes"]
+        return next(note["text"] for note in notes if note["code"] == "instance_settings")
+    cluster.run("instance", "create", "other", "--replicas", 1)
+    assert advice().endswith("are not copied.")
+    other = advice("--instance", "other", "--from-instance", "default")
+    assert other.endswith("are not copied. Give the target's instance the broker name default.")
+
+
 def test_refusals(cluster):
     """A topic that follows its source refuses sends and more queues, and names the remedy."""
     cluster.expect(0, "^mirror: follows tidemq ", "topic", "show", "orders")

@@ -238,7 +238,8 @@ static void settings_take(const struct meta_instance *instance, struct mirror_ca
     (void)text_copy(catalog->delay_levels, sizeof(catalog->delay_levels),
         levels.size_bytes > 0 ? levels : BYTES_LITERAL(DELAY_LEVELS_DEFAULT));
     catalog->max_pull_messages = meta_instance_pull_messages(instance);
-    catalog->instance = (struct meta_instance){ .retention_ms = instance->retention_ms,
+    catalog->instance = (struct meta_instance){ .name = arena_copy(&catalog->arena, instance->name),
+        .retention_ms = instance->retention_ms,
         .max_delay_ms = instance->max_delay_ms,
         .broker_name = arena_copy(&catalog->arena, instance->broker_name),
         .auto_create_topics = instance->auto_create_topics,

@@ -95,23 +95,6 @@ static void groups_note(struct survey *survey)
     }
 }
 
-static void instance_note(struct survey *survey)
-{
-    const struct tidemq *source = survey->source;
-    const struct meta_instance *instance =
-        admin_view_instance(&source->meta->view, source->instance);
-
-    if (instance == NULL)
-        return;
-    mirror_catalog_note(survey->catalog, "instance_settings", "instance", instance->name,
-        "The instance's capacity, storage limit and spare broker are not copied, and a target "
-        "before format 17 gets none of its settings. Give the target's instance at least %u "
-        "shards, "
-        "a retention of at least %llu s, and the broker name %.*s.",
-        instance->shard_count, (unsigned long long)(instance->retention_ms / 1000),
-        ADMIN_TEXT(meta_instance_broker_name(instance)));
-}
-
 /* ---- clients --------------------------------------------------------------------------------- */
 
 static void client_add(struct survey *survey, struct mirror_client client)
@@ -276,7 +259,6 @@ bool tidemq_survey(
     bool is_fine = tidemq_facts(source, true, &facts, problem);
     if (is_fine) {
         facts_count(&survey, &facts);
-        instance_note(&survey);
         topics_note(&survey);
         groups_note(&survey);
         grpc_clients_add(&survey);

@@ -92,7 +92,9 @@ static const struct meta_user *users_find(const struct mirror_buffer *list, cons
 static void key_add(const struct copying *copying, const struct meta_user *there,
     const struct meta_user *here, struct mirror_buffer *keys)
 {
-    if (mirror_user_judge(&copying->state, there, here, false) == MIRROR_USER_FINE)
+    enum mirror_user_verdict verdict = mirror_user_judge(&copying->state, there, here, false);
+
+    if (verdict == MIRROR_USER_FINE || (copying->step->is_plan && verdict != MIRROR_USER_TAKEN))
         return;
     struct key key = { { 0 } };
 

@@ -123,6 +123,37 @@ static void instance_note(struct json_value *notes, const struct mirror_catalog 
     tuning_note(notes, "pull limit", "--max-pull-messages", bytes_from_text(here), there, standard);
 }
 
+/* Asks only for what the target lacks, and what `run` does not give it (mirror_run_instance.c). */
+static void standby_note(struct json_value *notes, const struct mirror_picture *picture,
+    const struct mirror_target *target)
+{
+    const struct meta_instance *here = mirror_target_instance(target);
+    const struct meta_instance *there = &picture->catalog.instance;
+    struct bytes broker = meta_instance_broker_name(there);
+    bool is_followed = picture->is_standby && !picture->has_switched;
+    char shards[96] = "", retention[128] = "", name[NAME_BYTES_MAX + 64] = "";
+    char duration[CONFIG_NUMBER_BYTES];
+
+    if (here == NULL)
+        return;
+    if (target->shard_count < picture->catalog.shard_count &&
+        !(picture->is_standby && mirror_target_can_grow(target)))
+        (void)text_format(shards, sizeof(shards), " Use a target instance with at least %u shards.",
+            picture->catalog.shard_count);
+    config_format_duration_ms(there->retention_ms, duration);
+    if (here->retention_ms < there->retention_ms && !is_followed)
+        (void)text_format(retention, sizeof(retention),
+            " Give the target's instance a retention of at least %s.", duration);
+    /* A broker name that is only the source instance's own name is a default, and is not copied. */
+    if (!bytes_equal(broker, meta_instance_broker_name(here)) &&
+        !(is_followed && there->broker_name.size_bytes > 0))
+        (void)text_format(name, sizeof(name), " Give the target's instance the broker name %.*s.",
+            ADMIN_TEXT(broker));
+    note_add(notes, "instance_settings", "instance", there->name,
+        "The instance's capacity, storage limit and spare broker are not copied.%s%s%s", shards,
+        retention, name);
+}
+
 static void settings_note(struct json_value *notes, const struct mirror_picture *picture,
     const struct mirror_target *target)
 {
@@ -143,6 +174,30 @@ static void settings_note(struct json_value *notes, const struct mirror_picture 
                 "messages until you run `tidectl group resume %.*s`.",
                 ADMIN_TEXT(group->source->name));
     }
+}
+
+/* ---- users ----------------------------------------------------------------------------------- */
+
+static void on_taken_key(void *context, struct bytes key, const struct mirror_problem *problem)
+{
+    note_add((struct json_value *)context, "user_taken", "user", key,
+        "It is not copied, because the target has a user of its own with this access key. To "
+        "copy it, %s.",
+        problem->hint);
+}
+
+static void users_note(
+    struct json_value *notes, struct mirror_source *source, const struct mirror_target *target)
+{
+    struct mirror_users_step step = {
+        .is_read_only = true, .is_plan = true, .tell = on_taken_key, .context = notes
+    };
+    struct mirror_problem problem;
+
+    if (source->ops->copy_users != NULL &&
+        (!source->ops->copy_users(source, target->meta, &step, &problem) || !step.is_complete))
+        note_add(notes, "not_checked", "users", BYTES_LITERAL(""),
+            "The users of the two clusters could not be compared. Make the plan again.");
 }
 
 /* ---- the target's limits --------------------------------------------------------------------- */
@@ -254,6 +309,8 @@ struct json_value *mirror_plan_notes(const struct mirror_picture *picture,
             "These brokers do not answer, so this plan lacks their part: %s. Start them, and "
             "make the plan again.",
             picture->absent_brokers);
+    if (picture->source->is_tidemq)
+        standby_note(notes, picture, target);
     for (uint32_t i = 0; i < catalog->note_count; i++)
         note_add(notes, catalog->notes[i].code, "", catalog->notes[i].subject, "%.*s",
             ADMIN_TEXT(catalog->notes[i].text));
@@ -275,5 +332,6 @@ struct json_value *mirror_plan_notes(const struct mirror_picture *picture,
         group_count += picture->groups[i].row == NULL && picture->groups[i].refusal == NULL;
     count_note(notes, target->meta, META_TABLE_TOPIC, FSM_TOPICS_MAX, topic_count);
     count_note(notes, target->meta, META_TABLE_GROUP, FSM_GROUPS_MAX, group_count);
+    users_note(notes, picture->source, target);
     return notes;
 }

@@ -323,6 +323,41 @@ static void report_put(struct json_value *status, const struct status_report *re
     mirror_gaps_put(gaps, status);
 }
 
+static bool is_about(const struct json_value *row, const char *prefix)
+{
+    return strncmp(json_get_text(row, "subject", ""), prefix, strlen(prefix)) == 0;
+}
+
+/* A finding about the instance may mean that the verification has not reached the users. */
+static bool may_be_missing(const struct json_value *missing, const char *subject)
+{
+    for (size_t i = 0; i < json_count(missing); i++) {
+        const struct json_value *row = json_at(missing, i);
+
+        if (is_about(row, "instance ") || strcmp(json_get_text(row, "subject", ""), subject) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* A stored gap stays until a mirror runs again, but a verification has just compared the users. */
+static void outdated_gaps_remove(struct json_value *status)
+{
+    const struct json_value *missing = json_get(json_get(status, "verify"), "missing");
+    const struct json_value *gaps = json_get(status, "gaps");
+
+    if (missing == NULL)
+        return;
+    struct json_value *kept = json_make_array();
+    for (size_t i = 0; i < json_count(gaps); i++) {
+        struct json_value *gap = json_at(gaps, i);
+
+        if (!is_about(gap, "user ") || may_be_missing(missing, json_get_text(gap, "subject", "")))
+            json_append(kept, json_share(gap));
+    }
+    json_put(status, "gaps", kept);
+}
+
 /* Takes the picture with the source, or without it if it does not answer; `unreachable` then says
  * why. Returns an enum admin_code. */
 static int picture_take(struct mirror_picture *picture, struct mirror_source *source,
@@ -385,6 +420,7 @@ static int status_make(struct admin *admin, const struct admin_args *args,
             code = mirror_drained_run(&picture, target, args, status);
         if (unreachable.code == ADMIN_DONE && admin_args_has(args, "verify"))
             code = mirror_verify_run(&picture, target, status);
+        outdated_gaps_remove(status);
         admin_warn(admin); /* the rest of the status is valid */
         if (unreachable.code != ADMIN_DONE)
             code = mirror_problem_fail(admin, &unreachable, "source");
