@@ -58,9 +58,9 @@ static void use_source(struct s3_keyring *keyring, const struct s3_source *sourc
     uint64_t now_ms = env_now_ms(keyring->env);
 
     if (!keyring->may_name) {
-        end_read(keyring, "it names a process or a token, so it must be outside the data "
-                          "directory. Make sure that root or the node's user owns it, and that "
-                          "others cannot write it");
+        end_read(keyring, "it names a process or a token, which is allowed only if others cannot "
+                          "write it, root or the node's user owns it, and it is outside the data "
+                          "directory");
     } else if (memcmp(source, &issuer->source, sizeof(*source)) == 0 &&
                now_ms < (keyring->is_rejected ? keyring->retry_ms : keyring->renew_ms)) {
         end_read(keyring, issuer->problem[0] != 0 ? issuer->problem : NULL);
