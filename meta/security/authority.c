@@ -54,6 +54,18 @@ enum status authority_seal(struct authority *authority, const struct enrol_autho
     return writer_done(out);
 }
 
+enum status authority_check_seal(
+    const struct authority *authority, const struct enrol_authority *stored, const char **why)
+{
+    const struct seal_key *key = seal_keeper_key(authority->keeper);
+
+    if (key == NULL || seal_fingerprint(stored->key) == seal_key_fingerprint(key))
+        return STATUS_OK;
+    *why = "the CA's key was encrypted with a key that is lost: import it again with `tidectl "
+           "cluster adopt-ca`";
+    return STATUS_UNSUPPORTED;
+}
+
 enum status authority_open(struct authority *authority, struct tls_ca **out, const char **why)
 {
     uint8_t bytes[ENROL_PEM_BYTES_MAX];
@@ -69,10 +81,7 @@ enum status authority_open(struct authority *authority, struct tls_ca **out, con
     *why = "this voter lacks the key that encrypts the CA's key";
     if (key == NULL)
         return STATUS_AGAIN;
-    *why = "the CA's key was encrypted with a key that is lost: import it again with `tidectl "
-           "cluster adopt-ca`";
-    if (seal_fingerprint(stored.key) != seal_key_fingerprint(key))
-        return STATUS_UNSUPPORTED;
+    TRY(authority_check_seal(authority, &stored, why));
     *why = "the CA in the state cannot be used";
     status = seal_unwrap(key, PURPOSE, stored.key, &clear);
     if (status == STATUS_OK)

@@ -73,6 +73,9 @@ MUST_USE enum status authority_grant(struct authority *authority,
 /* The same for a member that shows the certificate that it has. */
 MUST_USE enum status authority_certify(struct authority *authority, const struct tls_peer *peer,
     const struct enrol_request *request, struct writer *out, const char **why);
+/* Returns UNSUPPORTED, and sets *why, if the CA's key is sealed with a key that was given up. */
+MUST_USE enum status authority_check_seal(
+    const struct authority *authority, const struct enrol_authority *stored, const char **why);
 /* The CA with its key; the caller destroys it. Not OK: *why. */
 MUST_USE enum status authority_open(
     struct authority *authority, struct tls_ca **out, const char **why);

@@ -68,6 +68,10 @@ static void on_greet(struct rpc_request *rpc, void *context)
     const char *why;
     enum status status = stored_get(authority, &stored, &why);
 
+    /* An operator asks before it creates a token, which would be refused. A newcomer learns the
+     * reason only when it has shown its token. */
+    if (status == STATUS_OK && rpc->peer.role != TLS_ROLE_NEWCOMER)
+        status = authority_check_seal(authority, &stored, &why);
     if (status == STATUS_OK) {
         bool is_before = stored.before.size_bytes > 0 &&
                          tls_certificate_digest(stored.before, pin) == STATUS_OK &&
