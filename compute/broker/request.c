@@ -41,9 +41,10 @@ static void explain_missing_storage(const struct request *request, struct refusa
     uint32_t count = cluster_view_storage_count(request->broker->view);
     if (count < instance->replicas)
         (void)refusal_set(refusal, refusal->code,
-            "the instance keeps %u copies, and the cluster has %u storage nodes: nothing "
+            "the instance keeps %u %s, and the cluster has %u storage node%s: nothing "
             "happened; an operator must add storage nodes",
-            instance->replicas, count);
+            instance->replicas, instance->replicas == 1 ? "copy" : "copies", count,
+            count == 1 ? "" : "s");
 }
 
 void request_fail(struct request *request, enum status status, enum answer_kind kind)

@@ -18,6 +18,8 @@ static const struct phrase phrases[] = {
     { " permission 1,", " permission read," },
     { " permission 2,", " permission write," },
     { " permission 3,", " permission read-write," },
+    { " 1 queues", " 1 queue" },
+    { " 1 copies", " 1 copy" },
     { ", another cap)", ", a different cap)" },
     { " is there: ", " is running: " },
     { " is there already", " already exists" },

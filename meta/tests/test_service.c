@@ -70,7 +70,7 @@ Test(service, a_refusal_is_reworded_but_stored_unchanged)
         meta_fixture_command(&fixture, &other, &heard);
         cr_assert_eq(heard.status, STATUS_CONFLICT);
         cr_assert_str_eq(heard.text, "topic t already exists with different settings "
-                                     "(type NORMAL, permission read-write, 1 queues)");
+                                     "(type NORMAL, permission read-write, 1 queue)");
         cr_assert_eq(heard.row_count, 1);
     }
     struct store *store = fixture.voter->store;

@@ -61,6 +61,8 @@ static int config_read(struct admin *admin, const char *path, struct admin_clien
 
 int admin_client_load(struct admin *admin, const char *path, struct admin_client_config *out)
 {
+    const char *hint = "`tidectl dev up` writes this file; for another cluster, write it with "
+                       "endpoint, accessKey, secretKey and ca";
     struct admin_context context;
     char error[JSON_ERROR_BYTES] = "";
 
@@ -71,6 +73,8 @@ int admin_client_load(struct admin *admin, const char *path, struct admin_client
         if (code != ADMIN_DONE)
             return code;
         path = context.client;
+        if (admin_context_can_save(&context))
+            hint = admin_context_client_remedy(&context);
     }
     if (path[0] == 0)
         return admin_fail(admin, ADMIN_USAGE, "message",
@@ -80,10 +84,7 @@ int admin_client_load(struct admin *admin, const char *path, struct admin_client
     if (error[0] != 0)
         return admin_fail(admin, ADMIN_FAILED, path, NULL, "%s", error);
     if (status != STATUS_OK)
-        return admin_fail(admin, admin_code_of(status), path,
-            "`tidectl dev up` writes this file; for another cluster, write it with endpoint, "
-            "accessKey, secretKey and ca",
-            "%s", status_text(status));
+        return admin_fail(admin, admin_code_of(status), path, hint, "%s", status_text(status));
     return config_read(admin, path, out);
 }
 

@@ -433,3 +433,18 @@ int admin_context_client(struct admin *admin, struct admin_context *out)
         "or --dir",
         "%s does not specify the endpoint for clients", admin->place.meta);
 }
+
+bool admin_context_can_save(const struct admin_context *context)
+{
+    return context->tls[0] != 0 &&
+           strncmp(context->client, context->tls, strlen(context->tls)) == 0;
+}
+
+const char *admin_context_client_remedy(const struct admin_context *context)
+{
+    if (admin_context_can_save(context))
+        return "write the file with `tidectl user create app --save`, or send as an operator with "
+               "`tidectl message send --instance NAME`";
+    return "send as an operator with `tidectl message send --instance NAME`, or put a user's "
+           "accessKey and secretKey into the file";
+}

@@ -27,6 +27,11 @@ int admin_context_find(struct admin *admin, struct admin_context *out);
 /* The same for out->client alone. Addresses of a metadata service do not name a public endpoint, so
  * --meta is refused unless it agrees with the cluster that is found. */
 int admin_context_client(struct admin *admin, struct admin_context *out);
+/* Returns true if `user create --save` may write the context's client.json. That of `dev up` has
+ * more fields, which the command would drop. */
+bool admin_context_can_save(const struct admin_context *context);
+/* Returns what to do about a client.json that is missing or stale, as a clause. */
+const char *admin_context_client_remedy(const struct admin_context *context);
 /* Writes or replaces a context and selects it if none is selected. Where there is no home, nothing
  * happens. Best effort: a cluster that runs is worth more than a line in a file. */
 void admin_context_write(

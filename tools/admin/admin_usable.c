@@ -30,7 +30,7 @@ static struct census census_take(const struct admin_view *view, uint8_t role, st
     return census;
 }
 
-static bool is_dev_cluster(const struct admin_meta *meta)
+bool admin_usable_is_dev(const struct admin_meta *meta)
 {
     char path[ADMIN_PATH_BYTES + 32];
 
@@ -77,7 +77,7 @@ static void say_compute(const struct admin_meta *meta, struct uuid leaving)
         admin_advise(meta->admin,
             "note: no compute node serves, so clients cannot connect. Start one, or add one "
             "with `tidectl %s compute`",
-            is_dev_cluster(meta) ? "dev add" : "token create --role");
+            admin_usable_is_dev(meta) ? "dev add" : "token create --role");
 }
 
 void admin_usable_instance(const struct admin_meta *meta, const struct meta_instance *instance)
@@ -85,14 +85,14 @@ void admin_usable_instance(const struct admin_meta *meta, const struct meta_inst
     const struct uuid none = { { 0 } };
     char text[ADMIN_USABLE_BYTES];
 
-    if (admin_usable_storage_flaw(&meta->view, instance, none, is_dev_cluster(meta), text))
+    if (admin_usable_storage_flaw(&meta->view, instance, none, admin_usable_is_dev(meta), text))
         admin_advise(meta->admin, "note: %s", text);
     say_compute(meta, none);
 }
 
 void admin_usable_without(const struct admin_meta *meta, const struct meta_node *leaving)
 {
-    bool is_dev = is_dev_cluster(meta);
+    bool is_dev = admin_usable_is_dev(meta);
     char text[ADMIN_USABLE_BYTES];
     unsigned count = 0;
 
@@ -126,8 +126,7 @@ const struct meta_row *admin_usable_client_user(const struct admin_meta *meta)
 
 void admin_usable_say_client(const struct admin_meta *meta, bool is_deleted)
 {
-    admin_advise(meta->admin,
-        "note: %s has %s, so `tidectl message` is refused from now on. Put %s into that file",
+    admin_advise(meta->admin, "note: %s has %s, so `tidectl message` is refused from now on: %s",
         meta->context.client, is_deleted ? "the keys of a deleted user" : "the old secret",
-        is_deleted ? "those of another user" : "the new secret");
+        admin_context_client_remedy(&meta->context));
 }

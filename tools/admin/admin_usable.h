@@ -6,6 +6,8 @@
 
 #define ADMIN_USABLE_BYTES 768
 
+/* Returns true if `tidectl dev up` has created the cluster. */
+bool admin_usable_is_dev(const struct admin_meta *meta);
 /* Writes why the storage nodes cannot carry the instance, and returns false if they can. `leaving`
  * is a node that counts as removed already; it may be zero. `out` has ADMIN_USABLE_BYTES. */
 bool admin_usable_storage_flaw(const struct admin_view *view, const struct meta_instance *instance,

@@ -109,7 +109,6 @@ void backup_stale_say(const struct backup_restore *restore, const struct json_va
     if (client != NULL)
         admin_note(restore->dir->admin,
             "warning: the credentials in %s are stale after the restore, so `tidectl message` "
-            "is refused. Put the accessKey and secretKey of a restored user into that file, or "
-            "those of a new one from `tidectl user create`",
-            client);
+            "is refused: %s",
+            client, admin_context_client_remedy(&restore->meta->context));
 }

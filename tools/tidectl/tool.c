@@ -84,21 +84,33 @@ void tool_say(const char *format, ...)
     line_print(NULL, line);
 }
 
-int tool_confirm(const struct admin_args *args, const char *what, const char *hint,
-    const char *loss, const char *question)
+static int confirm(const struct admin_args *args, const char *what, const char *hint,
+    const char *loss, const char *question, bool is_final)
 {
     char answer[8] = "", shown[ADMIN_LINE_BYTES];
 
     if (admin_args_has(args, "yes"))
         return ADMIN_DONE;
     if (!isatty(STDIN_FILENO))
-        return tool_fail(
-            ADMIN_USAGE, what, hint, "%s. This cannot be undone: add --yes to confirm", loss);
+        return tool_fail(ADMIN_USAGE, what, hint, "%s%s: add --yes to confirm", loss,
+            is_final ? ". This cannot be undone" : "");
     admin_text_escape(question, true, shown, sizeof(shown));
-    (void)fprintf(stderr, "%s? This cannot be undone. [y/N] ", shown);
+    (void)fprintf(stderr, "%s?%s [y/N] ", shown, is_final ? " This cannot be undone." : "");
     if (fgets(answer, sizeof(answer), stdin) == NULL || (answer[0] != 'y' && answer[0] != 'Y'))
         return tool_fail(ADMIN_FAILED, what, NULL, "nothing was changed");
     return ADMIN_DONE;
+}
+
+int tool_confirm(const struct admin_args *args, const char *what, const char *hint,
+    const char *loss, const char *question)
+{
+    return confirm(args, what, hint, loss, question, true);
+}
+
+int tool_confirm_reversible(const struct admin_args *args, const char *what, const char *hint,
+    const char *loss, const char *question)
+{
+    return confirm(args, what, hint, loss, question, false);
 }
 
 /* ---- the host -------------------------------------------------------------------------------- */

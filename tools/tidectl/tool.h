@@ -42,3 +42,6 @@ void tool_say(const char *format, ...) PRINTF_LIKE(1, 2);
  * the command is refused with `hint` and `loss`. Returns an enum admin_code. */
 int tool_confirm(const struct admin_args *args, const char *what, const char *hint,
     const char *loss, const char *question);
+/* The same for a change that can be undone. */
+int tool_confirm_reversible(const struct admin_args *args, const char *what, const char *hint,
+    const char *loss, const char *question);

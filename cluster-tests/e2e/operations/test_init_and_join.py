@@ -1,5 +1,6 @@
 """A cluster is created as on real hosts: with `cluster init`, with tokens, and with nodes and operators that join."""
 import json
+import re
 
 import pytest
 from harness import processes
@@ -27,14 +28,25 @@ def test_a_new_cluster_hides_its_keys_and_says_what_it_lacks(joined):
     assert_in_no_file("PRIVATE KEY", joined.folder / "m1", "--exclude=node.key", "--exclude=public.key")
     assert_in_no_file(joined.token("storage")[-24:], joined.folder / "m1")
     assert "cn-beijing" in joined.expect(0, "0 of 3 storage", "instance", "endpoints", "default")
+    joined.expect(4, "user create app --save.*--instance NAME", "message", "send", "orders", "hello")
+
+
+def test_a_cluster_that_lost_its_seal_key_asks_for_its_ca_instead_of_making_tokens(joined):
+    start_first_voter(joined)
+    joined.expect(0, "run: tidectl token create --role compute", "cluster", "status")
+    joined.stop("m1")
+    (joined.folder / "m1/seal.key").unlink()
+    assert joined.start("m1", "meta").wait(60) == 1
+    joined.start("m1", "meta", "--seal-key-lost", re.search("--seal-key-lost ([0-9a-f]{16})", joined.log("m1"))[1])
+    wait_until(lambda: "run: tidectl cluster adopt-ca" in joined.attempt("cluster", "status").stderr, lambda: joined.log("m1"))
+    joined.expect(1, "adopt-ca", "token", "create", "--role", "compute")
 
 
 def test_a_client_can_send_when_three_storage_nodes_have_joined(joined):
     start_first_voter(joined)
     joined.join("storage", 1)
-    joined.join("storage", 2)
     joined.join("compute", 1, "--public-names", "mq.example.com")
-    joined.await_serving("storage", 2)
+    joined.await_serving("storage", 1)
     joined.await_serving("compute", 1)
     processes.run("openssl", "verify", "-CAfile", "ca.pem", "-verify_hostname", "mq.example.com", "public.pem",
                   cwd=joined.folder / "c1/tls")
@@ -45,8 +57,9 @@ def test_a_client_can_send_when_three_storage_nodes_have_joined(joined):
     client = {"endpoint": joined.at(1, 5), "accessKey": "app", "secretKey": secret, "ca": "client-ca.pem"}
     (joined.folder / "client.json").write_text(json.dumps(client))
     send = ("message", "send", "orders", "hello", "--client", "client.json", "--timeout", "3s")  # It retries until its timeout.
-    wait_until(lambda: (done := joined.attempt(*send)).returncode == 1 and "has 2 storage nodes" in done.stderr, "no reason is given")
-    joined.join("storage", 3)
+    for number, reason in (2, "has 1 storage node:"), (3, "has 2 storage nodes"):
+        wait_until(lambda reason=reason: (done := joined.attempt(*send)).returncode == 1 and reason in done.stderr, "no reason is given")
+        joined.join("storage", number)
     wait_until(lambda: joined.succeeds(*send), "the client cannot send")
 
 

@@ -52,8 +52,8 @@ static bool locate_classic(struct queue_op *op, const struct view_topic *topic)
     if (row == NULL)
         return !request_confirm_strictly(request) &&
                request_refuse_with(request, CODE_BAD_REQUEST,
-                   "topic \"%s\" has %u queues, so it has no queue %d", topic->name,
-                   topic->queue_count, (int)op->name.id);
+                   "topic \"%s\" has %u queue%s, so it has no queue %d", topic->name,
+                   topic->queue_count, topic->queue_count == 1 ? "" : "s", (int)op->name.id);
     op->route.shard = row->row.id;
     return true;
 }

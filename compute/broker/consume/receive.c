@@ -210,6 +210,9 @@ bool receive_finish(struct receive *receive)
         return true;
     if (poll->status == STATUS_DENIED && poll->denials != NULL)
         origin_refuse(request, NULL);
+    else if (poll->status == STATUS_NOT_FOUND && cluster_view_is_paused(broker->view, poll->group))
+        request_refuse_with(request, CODE_MESSAGE_NOT_FOUND,
+            "no new message: the group is paused until `tidectl group resume`");
     else
         request_fail(request, poll->status == STATUS_CANCELLED ? STATUS_NOT_FOUND : poll->status,
             ANSWER_RECEIVE);

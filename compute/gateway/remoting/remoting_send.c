@@ -302,8 +302,8 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         if (request_confirm_strictly(request))
             return;
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
-            "topic \"%s\" has %u queues, so it has no queue %lld; nothing was stored", topic->name,
-            topic->queue_count, (long long)queue);
+            "topic \"%s\" has %u queue%s, so it has no queue %lld; nothing was stored", topic->name,
+            topic->queue_count, topic->queue_count == 1 ? "" : "s", (long long)queue);
         return;
     }
     if (topic->number == 0 && send->messages[0].message_type == META_TOPIC_TRANSACTION) {

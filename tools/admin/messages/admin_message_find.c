@@ -436,12 +436,15 @@ static int query_check(struct admin *admin, const struct admin_args *args, bool 
     static const char *const filters[] = { "key", "tag", "time", "before", "contains" };
     const char *tags = admin_args_text(args, "tag", "*");
     bool has_topic = args->words[0] != NULL;
+    bool has_range = is_newest || admin_args_has(args, "time");
 
     if (!has_topic && admin_args_has(args, "queue"))
         return admin_fail(admin, ADMIN_USAGE, "--queue",
             "for example, tidectl message query orders --queue 0", "give a topic too");
-    if (!admin_args_has(args, "key") &&
-        (!has_topic || (!is_newest && !admin_args_has(args, "time"))))
+    if (!admin_args_has(args, "key") && !has_topic && has_range)
+        return admin_fail(admin, ADMIN_USAGE, "message query",
+            "`tidectl topic list` shows the names", "give a topic too, or --key");
+    if (!admin_args_has(args, "key") && !has_range)
         return admin_fail(admin, ADMIN_USAGE, "message query",
             "for example, tidectl message query orders --time -15m",
             "give --key, or a topic and --time");

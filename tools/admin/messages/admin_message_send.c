@@ -96,7 +96,8 @@ int admin_message_send_all(struct send_run *sending, struct json_value **out)
         enum admin_code code = test_message_call(sending, &sender, run, id, &sent);
 
         return code == ADMIN_DONE ? admin_kind_dry_run(subject, "sent", out)
-                                  : admin_fail(admin, code, sending->topic, NULL, "%s", sent.text);
+                                  : admin_fail(admin, code, sending->topic,
+                                        send_run_remedy(sent.text), "%s", sent.text);
     }
     send_run_begin(sending);
     while (

@@ -200,6 +200,29 @@ static double rounded(double value)
     return (double)(uint64_t)(value * 1000 + 0.5) / 1000;
 }
 
+/* The refusal is written for applications. Its last part has Apache's words, which are stable. */
+const char *send_run_remedy(const char *refusal)
+{
+    static const struct {
+        const char *type, *remedy;
+    } remedies[] = {
+        { "FIFO", "to send a FIFO message, add --message-group NAME" },
+        { "DELAY", "to send a DELAY message, add --delay or --deliver-at" },
+        { "PRIORITY", "to send a PRIORITY message, add --priority N" },
+        { "LITE", "to send a LITE message, add --lite NAME" },
+        { "TRANSACTION", "to send and commit a TRANSACTION message, add --instance NAME" },
+    };
+    char words[96];
+
+    for (size_t i = 0; i < ARRAY_COUNT(remedies); i++) {
+        (void)text_format(words, sizeof(words),
+            "the expected type is %s, but actual type is NORMAL", remedies[i].type);
+        if (strstr(refusal, words) != NULL)
+            return remedies[i].remedy;
+    }
+    return NULL;
+}
+
 int send_run_end(struct send_run *sending, struct json_value **out)
 {
     double seconds = (double)(env_now_ns(sending->admin->env) - sending->begun_ns) / 1e9;
@@ -230,5 +253,6 @@ int send_run_end(struct send_run *sending, struct json_value **out)
         "that was the first failure; %s%" PRIu64 " of the %" PRIu64 " messages were stored",
         sending->uncertain > 0 ? "at least " : "", sending->sent, sending->count);
     return admin_fail(sending->admin, sending->worst, sending->topic,
-        sending->sent > 0 ? hint : NULL, "%s", sending->first_failure);
+        sending->sent > 0 ? hint : send_run_remedy(sending->first_failure), "%s",
+        sending->first_failure);
 }

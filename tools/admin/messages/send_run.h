@@ -43,6 +43,8 @@ void send_run_note_failure(struct send_run *sending, enum admin_code kind, const
 struct json_value *send_run_note_success(
     struct send_run *sending, uint64_t took_ns, const char *id, int64_t queue, int64_t offset);
 
+/* Returns a hint that names the flag which avoids this refusal, or NULL. */
+const char *send_run_remedy(const char *refusal);
 /* Ends what send_run_begin() has begun. *out is set after a failure too. */
 int send_run_end(struct send_run *sending, struct json_value **out);
 

@@ -162,6 +162,33 @@ static int submit(struct admin *admin, const struct admin_args *args, const stru
     return ADMIN_DONE;
 }
 
+/* Returns true if the rules allow `rights` on every topic and group, and from every address. */
+static bool covers_all(const struct named_rules *rules, unsigned rights)
+{
+    struct bytes rest = bytes_make(rules->encoded, rules->size_bytes);
+    unsigned count = 0;
+
+    for (struct access_rule rule; access_rule_next(&rest, &rule);)
+        count += bytes_equal_text(rule.pattern, "*") && (rule.actions & rights) == rights;
+    return count == 2 && !rules->has_networks;
+}
+
+static void advise_restricted(
+    struct admin *admin, const char *name, bool is_admin, const struct named_rules *rules)
+{
+    char loss[192] = "";
+
+    if (!covers_all(rules, ACCESS_USE | (is_admin ? ACCESS_CREATE | ACCESS_UPDATE : 0u)))
+        (void)text_format(loss, sizeof(loss),
+            ". It loses %s wherever no rule allows them. A consumer needs sub on both its topic "
+            "and its group",
+            is_admin ? "pub, sub, get, create and update" : "pub, sub and get");
+    admin_advise(admin,
+        "note: with its first allow rule, user %s becomes restricted and has only the rights that "
+        "its rules give%s",
+        name, loss);
+}
+
 static int grant(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct named_rules rules;
@@ -180,12 +207,7 @@ static int grant(struct admin *admin, const struct admin_args *args, struct json
         admin_advise(
             admin, "note: without that role, the user has only the rights that its rules give");
     else if (!admin_args_has(args, "deny") && !row.user.is_restricted)
-        admin_advise(admin,
-            "note: with its first allow rule, user %s becomes restricted and has only the "
-            "rights that its rules give. It loses %s on all other topics and groups. A "
-            "consumer needs sub on both its topic and its group",
-            args->words[0],
-            row.user.is_admin ? "pub, sub, get, create and update" : "pub, sub and get");
+        advise_restricted(admin, args->words[0], row.user.is_admin, &rules);
     return ADMIN_DONE;
 }
 

@@ -39,4 +39,4 @@ int cmd_token_create(struct admin *admin, const struct admin_args *args, const c
 int cmd_cluster_init(struct admin *admin, const struct admin_args *args);
 int cmd_cluster_adopt_ca(struct admin *admin, const struct admin_args *args);
 /* Notes on the nodes that a new cluster still needs before it takes messages. */
-void cmd_cluster_say_lacks(const struct admin_view *view);
+void cmd_cluster_say_lacks(struct admin_meta *meta);

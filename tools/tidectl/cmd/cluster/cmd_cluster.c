@@ -59,7 +59,7 @@ static void status_print(
         json_get_u64(result, "term", 0), json_get_u64(result, "index", 0),
         json_get_text(result, "region", ""));
     tool_print_table(admin, columns, json_get(result, "nodes"));
-    cmd_cluster_say_lacks(&admin->service->view);
+    cmd_cluster_say_lacks(admin->service);
 }
 
 /* ---- time ------------------------------------------------------------------------------------ */

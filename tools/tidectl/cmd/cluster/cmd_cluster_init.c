@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "net/tls_key.h"
 #include "net/tls_context.h"
+#include "tools/admin/admin_usable.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/first_node.h"
 
@@ -97,28 +98,48 @@ int cmd_cluster_init(struct admin *admin, const struct admin_args *args)
     return ADMIN_DONE;
 }
 
-void cmd_cluster_say_lacks(const struct admin_view *view)
+/* Returns the commands that add a node, up to its role. It may change the view. */
+static const char *how_to_add(struct admin_meta *meta)
 {
-    unsigned storage_count = 0, compute_count = 0;
+    struct admin_answer answer;
 
-    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
+    if (admin_usable_is_dev(meta))
+        return "tidectl dev add";
+    admin_meta_call(meta, META_GREET, BYTES_NONE, admin_deadline_ns(meta->admin), &answer);
+    return answer.status == STATUS_UNSUPPORTED
+               ? "tidectl cluster adopt-ca --ca-key FILE && tidectl token create --role"
+               : "tidectl token create --role";
+}
+
+void cmd_cluster_say_lacks(struct admin_meta *meta)
+{
+    unsigned storage_count = 0, compute_count = 0, replicas = 0;
+    char instance[NAME_BYTES_MAX + 1] = "", uses[32] = "";
+
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_NODE) {
         storage_count +=
             row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_REMOVED;
         compute_count += row->node.role == META_ROLE_COMPUTE;
     }
-    (void)fflush(stdout);
-    ADMIN_VIEW_EACH (row, view, META_TABLE_INSTANCE) {
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_INSTANCE) {
         if (storage_count < row->instance.replicas) {
-            tool_say("note: instance %.*s accepts no messages: the cluster has %u of %u storage "
-                     "nodes. To add more, run: tidectl token create --role storage --uses %u",
-                ADMIN_TEXT(row->instance.name), storage_count, row->instance.replicas,
-                row->instance.replicas - storage_count);
+            (void)text_copy(instance, sizeof(instance), row->instance.name);
+            replicas = row->instance.replicas;
             break;
         }
     }
+    if (replicas == 0 && compute_count > 0)
+        return;
+    (void)fflush(stdout);
+    const char *command = how_to_add(meta);
+    if (replicas > 0 && !admin_usable_is_dev(meta))
+        (void)text_format(uses, sizeof(uses), " --uses %u", replicas - storage_count);
+    if (replicas > 0)
+        tool_say("note: instance %s accepts no messages: the cluster has %u of %u storage nodes. "
+                 "To add more, run: %s storage%s",
+            instance, storage_count, replicas, command, uses);
     if (compute_count == 0)
-        tool_say("note: no compute node has joined. To add one, run: tidectl token create --role "
-                 "compute");
+        tool_say("note: no compute node has joined. To add one, run: %s compute", command);
 }
 
 static int adopt_print(struct admin *admin, const char *outcome)

@@ -199,6 +199,16 @@ static enum admin_code poll_all(struct receiving *receiving)
     return outcome;
 }
 
+/* Returns why the last poll got nothing, or NULL if the server has given no reason. */
+static const char *empty_reason(const struct receiving *receiving)
+{
+    static const char prefix[] = "no new message: ";
+
+    return receiving->code == CODE_NOTHING && strncmp(receiving->text, prefix, strlen(prefix)) == 0
+               ? receiving->text + strlen(prefix)
+               : NULL;
+}
+
 static int report(struct receiving *receiving, enum admin_code code)
 {
     if (tool_is_json()) {
@@ -226,11 +236,11 @@ static int report(struct receiving *receiving, enum admin_code code)
             "only %" PRIu64 " of %" PRIu64 " messages were acknowledged: %s", receiving->acked,
             receiving->received, receiving->text);
     if (receiving->received < receiving->count && admin_limit_is_over(receiving->admin))
-        return tool_fail(ADMIN_NOT_FOUND, receiving->topic.name, NULL,
+        return tool_fail(ADMIN_NOT_FOUND, receiving->topic.name, empty_reason(receiving),
             "only %" PRIu64 " of %" PRIu64 " messages arrived before --timeout expired",
             receiving->received, receiving->count);
     if (receiving->received < receiving->count)
-        return tool_fail(ADMIN_NOT_FOUND, receiving->topic.name, NULL,
+        return tool_fail(ADMIN_NOT_FOUND, receiving->topic.name, empty_reason(receiving),
             "only %" PRIu64 " of %" PRIu64 " messages arrived, then none for %" PRIu64 " ms",
             receiving->received, receiving->count, receiving->wait_ms);
     return ADMIN_DONE;

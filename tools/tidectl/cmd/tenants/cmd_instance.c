@@ -370,7 +370,7 @@ static void print_endpoints(
         printf("endpoint  %s\n", json_at_text(array, i, ""));
     printf(
         "ca        %s/ca.pem\n\n%s", admin->service->context.tls, json_get_text(object, "ca", ""));
-    cmd_cluster_say_lacks(&admin->service->view);
+    cmd_cluster_say_lacks(admin->service);
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */

@@ -70,6 +70,11 @@ static void print_list(
     tool_print_table(admin, admin_args_has(args, "settings") ? columns : list_columns, topics);
 }
 
+static const char *queues(uint64_t count)
+{
+    return count == 1 ? "queue" : "queues";
+}
+
 static void print_growth(const struct json_value *topic)
 {
     const char *stopped_by = json_get_text(topic, "growthStoppedBy", NULL);
@@ -88,9 +93,9 @@ static void print_growth(const struct json_value *topic)
                 growth_bar_yields_to_consent(bar) ? "; `--queues auto` allows it" : "");
     }
     if ((count = json_get_u64(topic, "openQueues", 0)) != 0)
-        printf("; %" PRIu64 " queues are open for sends", count);
+        printf("; %" PRIu64 " %s open for sends", count, count == 1 ? "queue is" : "queues are");
     if ((count = json_get_u64(topic, "classicQueues", 0)) != 0)
-        printf("; classic producers use %" PRIu64 " queues", count);
+        printf("; classic producers use %" PRIu64 " %s", count, queues(count));
     printf("\n");
 }
 
@@ -102,16 +107,17 @@ static void print_settings(const struct json_value *topic)
     char retention[CONFIG_NUMBER_BYTES];
     uint64_t number;
 
-    printf("topic %s: %s, %" PRIu64 " queues, %s", json_get_text(topic, "topic", ""),
-        json_get_text(topic, "type", ""), queue_count, json_get_text(topic, "permission", ""));
+    printf("topic %s: %s, %" PRIu64 " %s, %s", json_get_text(topic, "topic", ""),
+        json_get_text(topic, "type", ""), queue_count, queues(queue_count),
+        json_get_text(topic, "permission", ""));
     if ((number = json_get_u64(topic, "writeQueues", 0)) != queue_count)
-        printf(", producers use the first %" PRIu64 " queues", number);
+        printf(", producers use the first %" PRIu64 " %s", number, queues(number));
     if ((number = json_get_u64(topic, "maxSendTps", 0)) != 0)
         printf(", sends capped at %" PRIu64 " TPS", number);
     if ((number = json_get_u64(topic, "liteTtlMs", 0)) != 0)
         printf(", lite topics expire after %" PRIu64 " s", number / 1000);
     if ((number = json_get_u64(topic, "orderedQueues", 0)) != 0)
-        printf(", message groups stay in the first %" PRIu64 " queues", number);
+        printf(", message groups stay in the first %" PRIu64 " %s", number, queues(number));
     if ((number = json_get_u64(topic, "retentionMs", 0)) != 0) {
         config_format_duration_ms(number, retention);
         printf(", messages are kept for at most %s", retention);

@@ -73,10 +73,9 @@ static void print_user(
 /* For --save, before there is a secret that could be lost. An enum admin_code. */
 static int save_check(const struct admin_meta *meta, struct bytes *endpoint)
 {
-    const struct admin_context *context = &meta->context;
     const struct meta_node *node = admin_ask_node(&meta->view, 0);
 
-    if (strncmp(context->client, context->tls, strlen(context->tls)) != 0)
+    if (!admin_context_can_save(&meta->context))
         return tool_fail(ADMIN_USAGE, "--save", NULL,
             "this flag needs a context that was created by `cluster init`, `cluster prepare` or "
             "`login`");
@@ -231,7 +230,7 @@ static int move_all(struct admin *admin, const struct admin_args *args)
         "move all users of instance %s (%u) and their clients to instance %s", move.source,
         move.user_count, move.target);
     if (!admin->is_dry_run && move.user_count > 0)
-        ADMIN_TRY(tool_confirm(args, "user move", "--dry-run lists the users",
+        ADMIN_TRY(tool_confirm_reversible(args, "user move", "--dry-run lists the users",
             "the users' clients lose access to the old instance", question));
     ADMIN_TRY(admin_user_move_run(admin->service, &move, &result));
     return tool_print_result(admin, args, ADMIN_DONE, result, print_move);
