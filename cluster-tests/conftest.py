@@ -106,9 +106,7 @@ def new_cluster(folder, cleanup, new_ports):
 @pytest.fixture
 def cluster(new_cluster):
     """A running cluster with two compute nodes. A file that needs another one overrides this fixture."""
-    cluster = new_cluster()
-    cluster.start({}, "--compute", 2)
-    return cluster
+    return new_cluster().start({}, "--compute", 2)
 
 
 @pytest.fixture

@@ -1,10 +1,13 @@
 """The one class for a local cluster of real processes. The fixtures `cluster` and `new_cluster` of conftest.py create and stop it."""
 import json
+import re
+from pathlib import Path
 
 from classic import wire
 
 from harness import processes
 from harness.tidectl import Tidectl, read_metrics
+from harness.wait import wait_until
 
 TIDECTL = processes.BIN / "tidectl"
 
@@ -14,12 +17,13 @@ class Cluster(Tidectl):
         self.folder, self.port_base, self.programs, self.keys, self.mounts = folder, port_base, TIDECTL.parent, None, []
 
     def start(self, settings, *flags):
-        """`settings` are those of the compute nodes, unless a name begins with its role. `flags` go to `tidectl dev up`."""
+        """`settings` are those of the compute nodes, unless a name begins with its role. `flags` go to `dev up`. Returns self."""
         config = self.folder.with_suffix(".conf")
         config.write_text("".join(f"{'' if '.' in name else 'compute.'}{name} = {value}\n" for name, value in settings.items()))
         self.run("dev", "up", "--detach", "--port-base", self.port_base, "--config", config, *flags)
         client = json.loads((self.folder / "client.json").read_text())
         self.keys = client["accessKey"], client["secretKey"]
+        return self
 
     def stop(self):
         self.attempt("dev", "down")
@@ -54,6 +58,16 @@ class Cluster(Tidectl):
 
     def start_node(self, node):
         self.run("dev", "start", node)
+
+    def await_exit(self, node, status):
+        """Waits until the supervisor has seen the node's latest process end with that status."""
+        def last_end():
+            return "".join(re.findall(rf"node.ended node={node} .*", (self.folder / "supervisor.log").read_text())[-1:])
+        wait_until(lambda: last_end().rstrip().endswith(f" exit={status}"), lambda: f"{node} does not exit with {status}: {last_end()}")
+
+    def memory(self, node="compute-1", field="VmRSS"):
+        """Returns the bytes of a field of /proc/PID/status. VmHWM is the peak of the resident memory."""
+        return 1024 * int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{self.pid(node)}/status").read_text())[1])
 
     def log(self, node):
         return (self.folder / node / "log").read_text(errors="replace")

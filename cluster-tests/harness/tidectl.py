@@ -1,8 +1,10 @@
 """What a test asks of any cluster: the commands of tidectl, and a node's metrics."""
 import json
+import re
 import urllib.request
 
 from harness import processes
+from harness.wait import wait_until
 
 
 def read_metrics(address):
@@ -33,6 +35,16 @@ class Tidectl:
     def expect(self, status, pattern, *words, **options):
         """Runs tidectl, which must end with that status and print a match of the regular expression. Returns all that it printed."""
         return processes.assert_ends(self.attempt(*words, **options), status, pattern)
+
+    def expect_soon(self, status, pattern, *words):
+        """Like expect(), but repeats the command, for example until the nodes have learnt of a change. Returns its standard output."""
+        calls = []
+
+        def ends_as_expected():
+            calls.append(done := self.attempt(*words))
+            return done.returncode == status and re.search(pattern, done.stdout + done.stderr, re.M)
+        wait_until(ends_as_expected, lambda: processes.describe(calls[-1]))
+        return calls[-1].stdout
 
     def query(self, *words, **options):
         return json.loads(self.run(*words, "-o", "json", **options))

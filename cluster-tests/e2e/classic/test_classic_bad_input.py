@@ -3,13 +3,11 @@ import base64
 import contextlib
 import json
 import random
-import re
 import socket
 import struct
 import time
 import zlib
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 from classic import wire
@@ -24,9 +22,7 @@ IS_COMPRESSED = 1
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({})
-    return cluster
+    return new_cluster().start({})
 
 
 def assert_refused(response, *codes):
@@ -223,11 +219,6 @@ def test_large_parked_pulls(case):
         assert_refused(connection.exchange(b""), 2)
 
 
-def peak_mib(cluster):
-    status = Path(f"/proc/{cluster.nodes()['compute-1']['pid']}/status").read_text()
-    return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) // 1024
-
-
 def test_others_go_on(case):
     """During all of the above, another client has no error and loses nothing, and the node's memory stays bounded."""
     def disturb(test):
@@ -249,4 +240,4 @@ def test_others_go_on(case):
     expect(traffic.sent, consumer)
     disturb(test_large_parked_pulls)  # It takes the memory of its own instance, so it runs alone.
     assert case.cluster.nodes()["compute-1"]["pid"] == process, "the node has restarted"
-    assert peak_mib(case.cluster) < 400, f"the node has used {peak_mib(case.cluster)} MiB"
+    assert case.cluster.memory(field="VmHWM") < 400 << 20

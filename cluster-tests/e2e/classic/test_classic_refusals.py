@@ -18,9 +18,7 @@ MIB = 1 << 20
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({})
-    return cluster
+    return new_cluster().start({})
 
 
 class LossyForwarder(wire.Forwarder):

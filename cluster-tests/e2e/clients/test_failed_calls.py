@@ -36,9 +36,7 @@ class Application(Agent):
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({})
-    return cluster
+    return new_cluster().start({})
 
 
 @pytest.fixture

@@ -49,9 +49,7 @@ class Stage:
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start(SETTINGS, "--storage", 3, "--compute", 2)
-    return cluster
+    return new_cluster().start(SETTINGS, "--storage", 3, "--compute", 2)
 
 
 @pytest.fixture

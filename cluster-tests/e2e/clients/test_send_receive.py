@@ -22,9 +22,7 @@ pytestmark = pytest.mark.alone  # The clients time out after 3 s.
 @pytest.fixture
 def cluster(new_cluster):
     """With a second compute node, a client that has timed out would send there again, which makes a second message."""
-    cluster = new_cluster()
-    cluster.start({}, "--storage", 3, "--compute", 1)
-    return cluster
+    return new_cluster().start({}, "--storage", 3, "--compute", 1)
 
 
 def environment(cluster, language):

@@ -7,20 +7,12 @@ SHORT_TRY = ("--timeout", "10s")  # for a command that is repeated, so that one 
 
 
 def start(new_cluster, *flags, settings=None):
-    cluster = new_cluster()
-    cluster.start(settings or {}, *flags)
-    return cluster
+    return new_cluster().start(settings or {}, *flags)
 
 
 def retry(cluster, *words):
     """Repeats a command until it succeeds, because it may meet an election or a node that is not yet seen as lost."""
-    tries = []
-
-    def succeeds():
-        tries.append(cluster.attempt(*words, "-o", "json", *SHORT_TRY))
-        return tries[-1].returncode == 0
-    wait_until(succeeds, lambda: tries[-1])
-    return json.loads(tries[-1].stdout or "{}")
+    return json.loads(cluster.expect_soon(0, "", *words, "-o", "json", *SHORT_TRY) or "{}")
 
 
 def send(cluster, count, *body):

@@ -61,8 +61,7 @@ def test_a_drained_node_stays_down_and_returns_cordoned(cluster):
     assert is_listed(cluster, "compute-2", "(relaying|drained)", 0)
     cluster.expect(5, "", "compute", "drain", "compute-1")
     send(cluster, 20)
-    wait_until(lambda: re.search(r"(?m)node.ended node=compute-2 .*exit=3 *$", (cluster.folder / "supervisor.log").read_text()),
-               "the drained node does not stop")
+    cluster.await_exit("compute-2", 3)
     await_listed(cluster, "compute-2", "drained", 0)
     assert processes_of(cluster)["compute-2"]["state"] == "held"
     cluster.start_node("compute-2")

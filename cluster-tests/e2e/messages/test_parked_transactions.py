@@ -12,9 +12,7 @@ SLOW_CHECK_SECONDS = 20
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start(SETTINGS, "--compute", 2)
-    return cluster
+    return new_cluster().start(SETTINGS, "--compute", 2)
 
 
 def listed(cluster):

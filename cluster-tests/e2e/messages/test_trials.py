@@ -11,9 +11,7 @@ pytestmark = pytest.mark.setup("clients")
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({"invisible-push": "3s"}, "--compute", 2)
-    return cluster
+    return new_cluster().start({"invisible-push": "3s"}, "--compute", 2)
 
 
 @pytest.mark.parametrize("kind", [pytest.param("grpc-push", marks=pytest.mark.merge), "grpc-ordered", "pop"])

@@ -66,9 +66,7 @@ def name(request):
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({})
-    return cluster
+    return new_cluster().start({})
 
 
 @pytest.fixture

@@ -1,13 +1,11 @@
 """Functions that the tests of starting, joining and replacing nodes share."""
 import contextlib
 import itertools
-import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import processes
-from harness.wait import wait_until
 
 
 def faketime():
@@ -15,13 +13,6 @@ def faketime():
     libraries = list(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
     assert libraries, "libfaketime is missing. Run: tools/setup check"
     return {"LD_PRELOAD": str(libraries[0]), "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1"}
-
-
-def await_exit(cluster, node, status):
-    """Waits until the supervisor has seen the node's latest process end with that status."""
-    def last_end():
-        return "".join(re.findall(rf"node.ended node={node} .*", (cluster.folder / "supervisor.log").read_text())[-1:])
-    wait_until(lambda: last_end().rstrip().endswith(f" exit={status}"), lambda: f"{node} does not exit with {status}: {last_end()}")
 
 
 def assert_in_no_file(text, *paths):

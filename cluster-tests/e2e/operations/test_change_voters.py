@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 from harness.wait import wait_until
-from node_tools import await_exit, repeating
+from node_tools import repeating
 
 pytestmark = pytest.mark.setup("test")
 
@@ -68,7 +68,7 @@ def remove_the_leader(cluster, away):
     await_voters(cluster, 5)
     away.run(*as_console)  # A voter's certificate may read what the console shows.
     cluster.expect(0, "meta-1 removed", "meta", "remove", "meta-1")
-    await_exit(cluster, "meta-1", 3)
+    cluster.await_exit("meta-1", 3)
     assert "was removed" in last_sentence(cluster, "meta-1")
     wait_until(lambda: "not authenticated" in away.attempt(*as_console, "--timeout", "10s").stderr, "its certificate is not revoked")
     assert not away.succeeds(*as_console, "--timeout", "10s")
@@ -79,7 +79,7 @@ def remove_a_voter_that_is_down(cluster):
     cluster.kill_node("meta-2")
     cluster.expect(0, "meta-2 removed", "meta", "remove", "meta-2")
     cluster.run("dev", "start", "meta-2", "--no-wait")
-    await_exit(cluster, "meta-2", 3)
+    cluster.await_exit("meta-2", 3)
     assert "was removed" in last_sentence(cluster, "meta-2")
     await_voters(cluster, 3)
     cluster.expect(0, "meta_remove.* meta-1", "audit", "list")

@@ -4,7 +4,7 @@ import re
 import pytest
 from harness import processes
 from harness.wait import wait_until
-from node_tools import assert_in_no_file, await_exit
+from node_tools import assert_in_no_file
 
 pytestmark = [pytest.mark.short, pytest.mark.merge, pytest.mark.setup("test")]
 
@@ -24,7 +24,7 @@ def test_a_removed_compute_node_stays_down(cluster):
     cluster.run("compute", "remove", "compute-2", "--dry-run")
     assert "node.ended node=compute-2 " not in (cluster.folder / "supervisor.log").read_text()
     cluster.run("compute", "remove", "compute-2", "--yes")
-    await_exit(cluster, "compute-2", 3)
+    cluster.await_exit("compute-2", 3)
     assert "certificate is revoked" in cluster.log("compute-2")
     cluster.run("message", "send", "demo", "--count", 16, "--size", 10)
     cluster.run("dev", "down")

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from harness import processes
 from harness.wait import wait_until
-from node_tools import await_exit, faketime
+from node_tools import faketime
 
 pytestmark = [pytest.mark.merge, pytest.mark.setup("test")]
 ROLES = ("meta", "storage", "compute")
@@ -17,9 +17,7 @@ ROLES = ("meta", "storage", "compute")
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({})
-    return cluster
+    return new_cluster().start({})
 
 
 def assert_refused(cluster, role, reason, *flags, prefix=(), **variables):
@@ -65,7 +63,7 @@ def test_a_wrong_directory_is_refused(cluster, new_cluster, folder):
     other.stop()
     for node in ("meta-1", "storage-1"):
         cluster.kill_node(node, "TERM")
-        await_exit(cluster, node, 0)
+        cluster.await_exit(node, 0)
     for role, other_role in (("storage", "meta"), ("meta", "storage")):
         assert_refused(cluster, role, "cluster", "--data", other.folder / f"{role}-1/data")
         assert_refused(cluster, role, "role|meta|storage", "--data", cluster.folder / f"{other_role}-1/data")
@@ -129,7 +127,7 @@ def test_sigterm_loses_no_acknowledged_message(cluster, spawn):
     sender = spawn("sender", *send, env=cluster.environment(), stderr=subprocess.DEVNULL)
     wait_until(lambda: cluster.metric_sum("compute", "tidemq_compute_messages_sent_total") > before + 100, "nothing is sent")
     cluster.kill_node("compute-1", "TERM")
-    await_exit(cluster, "compute-1", 0)
+    cluster.await_exit("compute-1", 0)
     cluster.start_node("compute-1")
     sender.wait()
     missing = {receipt["messageId"] for receipt in json.loads(sender.output())["receipts"]}

@@ -1,8 +1,5 @@
 """`dev up --elastic --max-storage` adds a storage node when small disks fill, and health names the limit."""
-import json
 import os
-import re
-import urllib.request
 
 import pytest
 from harness.wait import wait_until
@@ -14,16 +11,11 @@ BODY_BYTES = 512 << 10
 
 
 def findings(cluster):
-    return {one["id"]: one for one in json.loads(cluster.attempt("cluster", "health", "-o", "json").stdout)["findings"]}
+    return {one["id"]: one for one in cluster.findings()}
 
 
 def storage_nodes(cluster):
     return sorted(name for name in cluster.nodes() if name.startswith("storage-"))
-
-
-def metric(cluster, node, name):
-    with urllib.request.urlopen(f"http://{cluster.nodes()[node]['http']}/metrics") as answer:
-        return int(re.search(rf"(?m)^{name} (\d+)$", answer.read().decode())[1])
 
 
 @pytest.mark.slow
@@ -45,17 +37,17 @@ def test_filling_disks_get_a_node_up_to_the_limit(new_cluster, folder):
     assert storage_nodes(cluster) == ["storage-1", "storage-2", "storage-3", "storage-4"]
     requests = [event["message"] for event in cluster.query("cluster", "events") if event["event"] == "storage.scaled"]
     assert len(requests) == 1 and "from 3 to 4" in requests[0]
-    assert metric(cluster, "meta-1", "tidemq_meta_storage_requests_total") == 1
-    assert metric(cluster, "storage-4", "tidemq_storage_free_bytes") <= 304 << 20  # It has its own disk, and has written to it.
+    assert cluster.metrics("meta-1")["tidemq_meta_storage_requests_total"] == 1
+    assert cluster.metrics("storage-4")["tidemq_storage_free_bytes"] <= 304 << 20  # It has its own disk, and has written to it.
 
     # The limit is kept for the next start, and a lower one removes no node.
     cluster.stop()
     cluster.start(SMALL_DISKS, "--elastic")
-    wait_until(lambda: metric(cluster, "meta-1", "tidemq_meta_storage_max") == 4, lambda: findings(cluster))
+    wait_until(lambda: cluster.metrics("meta-1")["tidemq_meta_storage_max"] == 4, lambda: findings(cluster))
     cluster.stop()
     cluster.start(SMALL_DISKS, "--elastic", "--max-storage", 3)
-    wait_until(lambda: metric(cluster, "meta-1", "tidemq_meta_storage_max") == 3, lambda: findings(cluster))
-    wait_until(lambda: metric(cluster, "meta-1", "tidemq_meta_storage_serving") == 4, lambda: findings(cluster))
+    wait_until(lambda: cluster.metrics("meta-1")["tidemq_meta_storage_max"] == 3, lambda: findings(cluster))
+    wait_until(lambda: cluster.metrics("meta-1")["tidemq_meta_storage_serving"] == 4, lambda: findings(cluster))
 
 
 @pytest.mark.parametrize(("flags", "reason"), [(("--max-storage", 4), "--max-storage requires --elastic"),

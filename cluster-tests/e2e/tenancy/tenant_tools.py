@@ -1,9 +1,9 @@
 """What the tests of tenants share."""
 import json
-import re
 
-from harness import processes
-from harness.wait import wait_until
+from harness.tidectl import Tidectl
+
+expect_soon = Tidectl.expect_soon
 
 
 def write_client(cluster, keys, name="client"):
@@ -24,13 +24,3 @@ def applying(cluster, text):
     """Returns the words of a command that applies a file with this text."""
     (cluster.folder / "applied.yaml").write_text(text)
     return "apply", "-f", cluster.folder / "applied.yaml"
-
-
-def expect_soon(cluster, status, pattern, *words):
-    """Like cluster.expect(), for the first call after a change, which the compute nodes learn a moment later."""
-    calls = []
-
-    def ends_as_expected():
-        calls.append(done := cluster.attempt(*words))
-        return done.returncode == status and re.search(pattern, done.stdout + done.stderr, re.M)
-    wait_until(ends_as_expected, lambda: processes.describe(calls[-1]))

@@ -14,9 +14,7 @@ LAST_HOUR = ("bill", "show", "--hour", "last")
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({"meta.bill-speed": 1200, "internal-networks": "none"}, "--compute", 2)
-    return cluster
+    return new_cluster().start({"meta.bill-speed": 1200, "internal-networks": "none"}, "--compute", 2)
 
 
 def await_billed(cluster, began, sent, received=0):

@@ -1,5 +1,4 @@
 """Health names a load that scaling cannot relieve, and a refusal at the storage limit names the purged bytes."""
-import json
 import os
 import re
 import subprocess
@@ -21,12 +20,8 @@ def start_load(cluster, cleanup, topic, *flags):
     cleanup.callback(load.kill)
 
 
-def findings(cluster):
-    return json.loads(cluster.attempt("cluster", "health", "-o", "json").stdout)["findings"]
-
-
 def await_finding(cluster, name):
-    return wait_until(lambda: [one for one in findings(cluster) if one["id"] == name], lambda: findings(cluster), REPORT_SECONDS)[0]
+    return wait_until(lambda: cluster.findings(name), cluster.findings, REPORT_SECONDS)[0]
 
 
 def test_max_compute_is_named(new_cluster, cleanup):

@@ -5,7 +5,7 @@ import re
 import pytest
 from harness import clients
 from harness.wait import wait_until
-from tenant_tools import add_tenant, expect_soon
+from tenant_tools import add_tenant
 
 pytestmark = [pytest.mark.short, pytest.mark.merge, pytest.mark.setup("test")]
 DELETE = ("instance", "delete", "shop")
@@ -13,9 +13,7 @@ DELETE = ("instance", "delete", "shop")
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({"client-limit": 4}, "--storage", 3, "--region", "cn-hangzhou")
-    return cluster
+    return new_cluster().start({"client-limit": 4}, "--storage", 3, "--region", "cn-hangzhou")
 
 
 def start_shop(cluster, spawn, client, part):
@@ -79,4 +77,4 @@ def test_storage_limit_refuses_only_the_sends_of_its_tenant(cluster, spawn):
     cluster.expect(0, "sent 1", "message", "send", "demo", "more")
     assert not cluster.succeeds("message", "send", "orders", "more", "--client", client)
     assert cluster.query("instance", "update", "shop", "--max-storage", 0)["maxStorageBytes"] is None
-    expect_soon(cluster, 0, "sent 1", "message", "send", "orders", "more", "--client", client)
+    cluster.expect_soon(0, "sent 1", "message", "send", "orders", "more", "--client", client)

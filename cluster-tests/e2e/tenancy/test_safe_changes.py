@@ -14,9 +14,7 @@ pytestmark = pytest.mark.merge
 
 @pytest.fixture
 def cluster(new_cluster):
-    cluster = new_cluster()
-    cluster.start({})
-    return cluster
+    return new_cluster().start({})
 
 
 def at_terminal(cluster, answer, *words, is_redirected=False):

@@ -4,15 +4,12 @@ import contextlib
 import http.client
 import json
 import os
-import re
 import signal
 import ssl
 import subprocess
 import threading
 import time
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 from classic import wire
@@ -31,15 +28,6 @@ def add_tenant(cluster, name):
     cluster.run("topic", "create", "jobs", "--queues", 1, "--instance", name)
     cluster.run("group", "create", "workers", "--instance", name)
     return cluster.add_user(name, "--instance", name, "--admin")
-
-
-def metric(cluster, name):
-    with urllib.request.urlopen(f"http://{cluster.nodes()['compute-1']['http']}/metrics") as answer:
-        return float(re.search(rf"(?m)^{re.escape(name)} (\S+)", answer.read().decode())[1])
-
-
-def peak_bytes(cluster):
-    return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{cluster.nodes()['compute-1']['pid']}/status").read_text())[1]) << 10
 
 
 def test_a_hundred_greedy_tenants_leave_space(new_cluster, cleanup):
@@ -62,12 +50,12 @@ def test_a_hundred_greedy_tenants_leave_space(new_cluster, cleanup):
 
     with ThreadPoolExecutor(16) as pool:
         list(pool.map(take_all, greedy))
-    assert metric(cluster, 'tidemq_compute_ceiling_hits_total{ceiling="connections"}') > 0
+    assert cluster.metrics("compute-1")['tidemq_compute_ceiling_hits_total{ceiling="connections"}'] > 0
     with wire.Connection(cluster.address(), add_tenant(cluster, "new")) as connection:
         answer = connection.call(wire.SEND, b"hello", **SEND)
         assert answer["code"] == 0, answer["remark"]
         assert b"hello" in connection.call(wire.PULL, **PULL)["body"]
-    assert peak_bytes(cluster) < 512 * MIB  # the least memory that a compute node should get
+    assert cluster.memory(field="VmHWM") < 512 * MIB  # the least memory that a compute node should get
 
 
 @pytest.mark.merge
@@ -138,5 +126,5 @@ def test_overload_throttles_sends_and_loses_none(new_cluster):
                 os.kill(node, signal.SIGCONT)
         sent = json.load(load.stdout)
     assert "this compute node is overloaded" in sent["firstFailure"]
-    assert metric(cluster, 'tidemq_compute_ceiling_hits_total{ceiling="overload"}') == sent["failed"]
+    assert cluster.metrics("compute-1")['tidemq_compute_ceiling_hits_total{ceiling="overload"}'] == sent["failed"]
     assert sum(queue["maxOffset"] for queue in cluster.query("topic", "show", "demo")["owners"]) == sent["all"] > 0
