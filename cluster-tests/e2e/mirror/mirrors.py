@@ -8,6 +8,7 @@ from harness.tidectl import Tidectl
 from harness.wait import WAIT_SECONDS, wait_until
 
 FAILED, USAGE, UNREACHABLE, CONFLICT, DENIED, PROBLEM = 1, 2, 3, 5, 6, 9  # exit codes
+MEMORY_BYTES_MAX = 200_000_000  # of a mirror
 
 
 class Operator(Tidectl):

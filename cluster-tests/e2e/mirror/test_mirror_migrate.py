@@ -13,10 +13,9 @@ import migration_judge as judge
 import pytest
 from classic.agent import Agent
 from classic.apache import parse
-from classic.mirror import MEMORY_BYTES_MAX
 from harness import clients, processes
 from harness.wait import wait_until
-from mirrors import Mirror
+from mirrors import MEMORY_BYTES_MAX, Mirror
 
 PAGE = processes.ROOT / "docs/operating/migrating.md"
 SERVERS, APPLICATIONS = "10.77.0.1", "10.77.0.2"

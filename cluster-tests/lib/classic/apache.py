@@ -18,6 +18,8 @@ import time
 import uuid
 from pathlib import Path
 
+from harness.wait import wait_until
+
 from classic import wire
 from classic.agent import BUILT
 
@@ -131,11 +133,10 @@ class Apache:
             (self.folder / f"{server}.pid").write_text(str(process.pid))
 
     def wait_until_ready(self, *servers):
-        deadline = time.monotonic() + WAIT_SECONDS
         for server in servers or self.ports:
-            while not self.is_ready(server):
-                assert self.pid(server) and time.monotonic() < deadline, f"{server} did not start: see {self.folder / server}.log"
-                time.sleep(0.2)
+            failure = f"{server} did not start: see {self.folder / server}.log"
+            wait_until(lambda server=server: not self.pid(server) or self.is_ready(server), failure, WAIT_SECONDS)
+            assert self.pid(server), failure
 
     def is_ready(self, server):
         with contextlib.suppress(OSError):
@@ -154,10 +155,7 @@ class Apache:
         pids = [pid for server in servers or self.ports if (pid := self.pid(server))]
         for pid in pids:
             os.kill(pid, how)
-        deadline = time.monotonic() + WAIT_SECONDS
-        while any(map(is_alive, pids)):
-            assert time.monotonic() < deadline, f"the processes {pids} did not end"
-            time.sleep(0.05)
+        wait_until(lambda: not any(map(is_alive, pids)), f"the processes {pids} did not end", WAIT_SECONDS)
         for server in servers or self.ports:
             (self.folder / f"{server}.pid").unlink(missing_ok=True)
             self.idle[server].clear()
@@ -207,10 +205,8 @@ class Apache:
         for broker in brokers or self.brokers:
             self.call(broker, CREATE_TOPIC, topic=topic, defaultTopic="TBW102", readQueueNums=queues, perm=6, order="false",
                       writeQueueNums=write_queues or queues, topicFilterType="SINGLE_TAG", topicSysFlag=0, **attributes)
-        deadline = time.monotonic() + WAIT_SECONDS
-        while any([name for name, _ in self.queues(topic)].count(broker) != queues for broker in brokers or self.brokers):
-            assert time.monotonic() < deadline, f"the name server has no route for {topic}"
-            time.sleep(0.05)
+        wait_until(lambda: all([name for name, _ in self.queues(topic)].count(broker) == queues for broker in brokers or self.brokers),
+                   f"the name server has no route for {topic}", WAIT_SECONDS)
 
     def create_group(self, group, **settings):
         for broker in self.brokers:

@@ -126,10 +126,10 @@ class Client:
 
 
 class Case:
-    """Its name is also that of its topic and of its consumer group. Only the cases of a script have a `run` (script.py)."""
+    """Its name is also that of its topic and of its consumer group."""
 
-    def __init__(self, cluster, agent, name, run=None):
-        self.run, self.cluster, self.agent = run, cluster, agent
+    def __init__(self, cluster, agent, name):
+        self.cluster, self.agent = cluster, agent
         self.name = f"{name}-{agent.client}".replace(".", "").replace("_", "-")
         self.numbers, self.clients = itertools.count(), []
 
