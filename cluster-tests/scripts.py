@@ -25,20 +25,9 @@ def add(subjects, command, runs="", name=None, builds="", **forms):
     SCRIPTS.append(Script(name or command.split()[0].rsplit("/", 1)[1], command, runs, tuple(subjects.split()), forms, builds))
 
 
-def e2e(command, runs="", name=None, **forms):
-    add(f"e2e {command.split('/')[0]}", f"e2e/{command}", runs, name, **forms)
-
-
 def bench(name, command):
     add("perf", command, "bench alone", name)
 
-
-e2e("classic/integrations", "slow", "classic-integrations")
-
-e2e("operations/console-scale", "alone")  # It prints times.
-e2e("operations/console-scale instances", "alone", "console-instances")
-
-e2e("faults/port-flood", "alone")  # It needs both cores.
 
 add("e2e tools", "../tools/api/tests/openapi", "short merge")
 add("e2e tools", "../tools/tidectl/tests/commands", "merge")
@@ -78,5 +67,3 @@ for kind in ("production", "timers", "start", "size", "queues", "backlog", "turn
 bench("perf-restart", f"perf/restart --judge --gb {os.environ.get('TIDE_RESTART_GB', 20)}")
 bench("perf-tenants", "perf/tenants --judge")
 bench("perf-mirror", "perf/mirror full")
-bench("autoscale-timed", "e2e/tenancy/autoscale timed")
-bench("ageing", "e2e/messages/ageing --judge")

@@ -12,10 +12,6 @@ from scripts import SCRIPTS
 HERE = Path(__file__).resolve().parent
 # TIDE_GATES multiplies the time limits. The full run and the benchmark enforce them as they are, and so need an idle machine.
 SHARED = {"TIDE_GATES": "10", "TIDE_LOAD_PAUSE_MS": "5"}
-SIZES = {"short": {**SHARED, "TIDE_E2E_COUNT": "600"},  # The first twelve messages already include the largest bodies.
-         "merge": {**SHARED, "TIDE_E2E_COUNT": "600", "TIDE_FLOOD_IDLE": "2000", "TIDE_FLOOD_SECONDS": "2"},
-         "subject": {**SHARED, "TIDE_E2E_COUNT": "2000"},
-         "full": {"TIDE_E2E_COUNT": "10000"}}
 MISSING_TOOL = re.compile(r"^left out - .*(it needs (SeaweedFS|libfaketime|root)|not on the PATH).*", re.M)
 
 
@@ -52,7 +48,7 @@ def test_script(script, log, request):
     length = "full" if "bench" in script.runs else option(request.config, "length")
     path, *words = [*script.command.split(), *script.forms.get(length, "").split()]
     words = [programs_of(word[1:], log) if word.startswith("@") else word for word in words] + option(request.config, "script_flags")
-    environment = {**SIZES[length], **os.environ, **({"TIDE_GATES": "1"} if length == "full" else {})}
+    environment = {**os.environ, "TIDE_GATES": "1"} if length == "full" else {**SHARED, **os.environ}
     environment |= {"TIDE_GOALS": "list"} if "bench" in script.runs else {}
     status, _ = run(log, os.path.normpath(HERE / path), *words, environment=environment)
 

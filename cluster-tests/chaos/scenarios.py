@@ -623,7 +623,7 @@ def exhaustion(t: Trial) -> None:
 def client_storm(t: Trial) -> None:
     """9,000 clients connect, and all reconnect at once after their node is killed. Then one queue is hot.
 
-    See also e2e/faults/port-flood."""
+    See also e2e/faults/test_port_flood.py."""
     c = t.cluster
     node = c.owner()
     with t.fault(f.steps(f"9,000 connections to {node}, which is killed and restarts"), seconds=0, changes=(0, FEW_CHANGES[1])):
@@ -640,7 +640,9 @@ def client_storm(t: Trial) -> None:
 
 @scenario(23)
 def protocol_floods(t: Trial) -> None:
-    """Every HTTP/2 flood of `tideflood` hits a node while it takes over the other node's shards. See also e2e/faults/port-flood."""
+    """Every HTTP/2 flood of `tideflood` hits a node while it takes over the other node's shards.
+
+    See also e2e/faults/test_port_flood.py."""
     node, other = t.cluster.of("compute")
     before = highest = abuse.resident_mib(node)
     with t.fault(f.kill(other), f.steps(f"{len(abuse.FLOODS)} kinds of floods hit {node}"), seconds=0), contextlib.ExitStack() as stack:

@@ -1,4 +1,4 @@
-// The measurements of `cluster-tests/e2e/operations/console-scale instances`. Each instance has a user, a topic and a group.
+// The measurements of test_console_scale.py with many instances. Each instance has a user, a topic and a group.
 const assert = require('node:assert/strict');
 const { execFile } = require('node:child_process');
 const https = require('node:https');

@@ -1,4 +1,4 @@
-// The measurements of cluster-tests/e2e/operations/console-scale with many topics and groups.
+// The measurements of test_console_scale.py with many topics and groups.
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { setTimeout: sleep } = require('node:timers/promises');

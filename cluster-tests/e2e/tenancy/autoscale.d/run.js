@@ -1,5 +1,5 @@
 'use strict';
-// Runs one case of cluster-tests/e2e/tenancy/test_autoscale.py. The arguments are those of quotas.d/run.js.
+// Runs one case of test_autoscale.py or test_autoscale_timed.py. The arguments are those of quotas.d/run.js.
 const fs = require('fs');
 const {get} = require('http');
 const {text} = require('stream/consumers');
@@ -103,9 +103,9 @@ async function firstAcknowledged(name) {
   throw new Error(`${name} has admitted nothing`);
 }
 
-async function timed() {
+async function timed(trials) {
   const shop = await Tenant.create('shop', '--mode cumulative'), times = [], loads = [];
-  for (let trial = 0; trial < 20; trial++) {
+  for (let trial = 0; trial < trials; trial++) {
     const these = [await shop.produce(watched, 5, 100), await shop.consume('g', 0)];
     await sleep(1000);
     these.push(await shop.produce(watched, 45, 100));
@@ -116,7 +116,7 @@ async function timed() {
     loads.push(...await Promise.all(these.map(load => load.stop())));
     await oneIsLeft();
   }
-  const median = times.toSorted((a, b) => a - b)[10];
+  const median = times.toSorted((a, b) => a - b)[trials >> 1];
   console.log(`# from the decision to the first acknowledgement: median ${median} ms, of ${times.join(' ')}`);
   check('no error and no refusal', loads.every(load => load.errors.length + load.refused === 0), loads.flatMap(load => load.errors)[0]);
   check('no stored byte moved', (await ask('cluster status')).storageBytesMoved === 0);

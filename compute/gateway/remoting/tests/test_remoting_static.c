@@ -1,6 +1,6 @@
 /* Goal: a static topic whose mapping describes a plain topic is created, and any other mapping is
  * refused by name and changes nothing. Method: a request as Java writes it, with one change each.
- * RocketMQ Streams itself runs in cluster-tests/e2e/classic/integrations. */
+ * RocketMQ Streams itself runs in cluster-tests/e2e/classic/test_classic_integrations.py. */
 #include "compute/gateway/remoting/tests/classic_fixture.h"
 
 #define PLACE(queue)                                                                               \

@@ -1,4 +1,4 @@
-// The Node.js client of ONS. cluster-tests/e2e/classic/integrations describes the arguments and the output.
+// The Node.js client of ONS. test_classic_integrations.py describes the arguments and the output.
 'use strict';
 const { Consumer, Message, Producer } = require('ali-ons');
 

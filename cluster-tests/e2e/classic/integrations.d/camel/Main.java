@@ -1,4 +1,4 @@
-// Apache Camel's component. cluster-tests/e2e/classic/integrations describes the arguments and the output.
+// Apache Camel's component. test_classic_integrations.py describes the arguments and the output.
 package integration;
 
 import java.util.Map;

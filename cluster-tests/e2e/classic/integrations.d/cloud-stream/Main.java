@@ -1,4 +1,4 @@
-// Spring Cloud Stream with the RocketMQ binder. cluster-tests/e2e/classic/integrations describes the arguments and the output.
+// Spring Cloud Stream with the RocketMQ binder. test_classic_integrations.py describes the arguments and the output.
 package integration;
 
 import java.util.function.Consumer;

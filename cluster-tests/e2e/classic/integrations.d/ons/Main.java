@@ -1,4 +1,4 @@
-// The Java client of ONS. cluster-tests/e2e/classic/integrations describes the arguments and the output.
+// The Java client of ONS. test_classic_integrations.py describes the arguments and the output.
 package integration;
 
 import com.aliyun.openservices.ons.api.*;
