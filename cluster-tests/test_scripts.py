@@ -43,7 +43,7 @@ def programs_of(release, log):
     return folder.strip()
 
 
-@pytest.mark.parametrize("script", map(parameter, SCRIPTS))
+@pytest.mark.parametrize("script", [parameter(script) for script in SCRIPTS])
 def test_script(script, log, request):
     length = "full" if "bench" in script.runs else option(request.config, "length")
     path, *words = [*script.command.split(), *script.forms.get(length, "").split()]
