@@ -27,7 +27,7 @@ def test_only_the_killers_are_buried(kind, cluster, new_agent, new_application):
             listener.start()
         return (group := listener.shown())["deadLetters"] >= len(killers) and group["lag"] == 0
 
-    wait_until(is_over, listener.shown)
+    wait_until(is_over, listener.shown, (1 + len(killers)) * WAIT_SECONDS)  # The wait includes a new JVM after each crash.
     assert set(listener.bodies()) == set(sound)
     assert listener.shown()["deadLetters"] == len(killers)
     letter, *_ = cluster.query("message", "dlq", "list", NAME)["messages"]
