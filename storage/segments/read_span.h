@@ -5,7 +5,7 @@
  * once. The first read goes to the disk, and the others take their blocks from its bytes. They are
  * faster, so they catch up with it.
  *
- * Nothing invalidates a span. Whoever takes a block must verify it against the index. */
+ * A span can be stale, so a reader must verify each block against the index. */
 #pragma once
 
 #include "base/env.h"
@@ -18,7 +18,7 @@ struct read_span_waiter {
 
 struct read_span {
     struct read_span *prev, *next;
-    uint64_t instance; /* whose read it was; the one with the most bytes loses its oldest span */
+    uint64_t instance; /* Eviction takes the oldest span of the instance with the most bytes. */
     uint32_t volume;   /* its number */
     uint64_t from, size_bytes;
     uint8_t *bytes; /* NULL: it is being read */

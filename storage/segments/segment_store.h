@@ -188,7 +188,7 @@ struct segment_store_read {
     uint32_t count;
     bool is_repeated;
     bool is_alone;  /* the bytes of another read were no help */
-    bool has_given; /* its bytes to the others; it was admitted for more than its own blocks */
+    bool has_given; /* It has shared the range that it read, and needs no second admission. */
     struct read_span *span; /* that it is reading for others too */
     struct read_span_waiter waiter;
     uint8_t *buffer;
