@@ -12,6 +12,10 @@
 #define NS_A_WAITER    1000u
 #define WAITERS_NS_MAX 1000000u
 #define PAUSE_NS       (2 * READ_ORDER_WINDOW_NS) /* so long a turn is a pause of the process */
+/* A group that is behind waits far longer than a turn, so only its throughput matters. Its turns
+ * become longer still once no other tenant was read for ALONE_NS. */
+#define ALONE_NS  2000000000u
+#define BEHIND_NS 4000000u
 
 static void count_queued(struct read_order_group *group, uint64_t turn_ns, uint64_t now_ns)
 {
@@ -39,14 +43,17 @@ void read_order_turn(struct read_order *order, uint64_t now_ns)
     order->reading = NULL;
 }
 
-uint64_t read_order_behind_ns(
-    const struct read_order *order, const struct read_order_stream *stream, uint64_t now_ns)
+static uint64_t behind_ns_of(const struct read_order_group *group, uint64_t now_ns)
 {
-    const struct read_order_group *group = &order->groups[stream->group];
-
     return group->behind_ns == group->window_ns || now_ns - group->window_ns >= PAUSE_NS
                ? 0
                : now_ns - group->behind_ns;
+}
+
+uint64_t read_order_behind_ns(
+    const struct read_order *order, const struct read_order_stream *stream, uint64_t now_ns)
+{
+    return behind_ns_of(&order->groups[stream->group], now_ns);
 }
 
 static void charge(struct read_order *order, struct read_order_group *next, uint64_t now_ns)
@@ -57,11 +64,21 @@ static void charge(struct read_order *order, struct read_order_group *next, uint
     order->asked_ns = now_ns;
 }
 
+static uint64_t more_ns_for(const struct read_order *order, const struct read_order_group *group)
+{
+    uint64_t now_ns = order->asked_ns;
+
+    if (now_ns < order->mixed_until_ns)
+        return 0;
+    if (now_ns >= order->mixed_until_ns + ALONE_NS && behind_ns_of(group, now_ns) > 0)
+        return BEHIND_NS;
+    return u64_min((uint64_t)group->waiting_count * NS_A_WAITER, WAITERS_NS_MAX);
+}
+
 static bool has_time(const struct read_order *order, struct read_order_group *group)
 {
     if (group->turn != order->turn || group->spent_ns_max == 0) {
-        uint64_t count = order->asked_ns < order->mixed_until_ns ? 0 : group->waiting_count;
-        uint64_t more_ns = u64_min(count * NS_A_WAITER, WAITERS_NS_MAX);
+        uint64_t more_ns = more_ns_for(order, group);
 
         group->turn = order->turn;
         group->spent_ns = 0;

@@ -128,3 +128,38 @@ Test(read_order, a_pause_of_the_process_is_no_overload)
     run_for_ms(100, 10);
     cr_assert_eq(read_order_behind_ns(&order, &streams[0], now_ns), 0);
 }
+
+/* Runs turns over the waiting streams for `ms`, and returns the length of the last one. */
+static uint64_t last_turn_ns(unsigned ms)
+{
+    uint64_t end_ns = now_ns + ms * UINT64_C(1000000), began_ns;
+    struct read_order_stream *next;
+
+    do {
+        read_order_turn(&order, began_ns = now_ns);
+        while ((next = read_order_next(&order, now_ns)) != NULL) {
+            read_once((size_t)(next - streams));
+            read_until_it_waits((size_t)(next - streams));
+        }
+    } while (now_ns < end_ns);
+    return now_ns - began_ns;
+}
+
+Test(read_order, a_group_that_is_behind_has_long_turns_only_while_its_tenant_is_alone)
+{
+    const uint64_t short_ns = READ_ORDER_NS_MAX + 2 * READ_NS;
+
+    now_ns = UINT64_C(100000000000);
+    read_order_turn(&order, now_ns);
+    for (unsigned i = 0; i < 32; i++) {
+        streams[i].group = 1;
+        read_until_it_waits(i);
+    }
+    cr_expect_leq(last_turn_ns(100), short_ns, "it is not behind yet");
+    cr_expect_gt(last_turn_ns(1000), 4 * short_ns);
+    streams[32].group = 3;
+    cr_assert_not(read_order_waits(&order, &streams[32], now_ns));
+    cr_expect_leq(last_turn_ns(1), short_ns);
+    cr_expect_leq(last_turn_ns(1900), short_ns);
+    cr_expect_gt(last_turn_ns(500), 4 * short_ns);
+}
