@@ -72,6 +72,13 @@ struct request {
     struct request *creator_prev, *creator_next;
 };
 
+/* Returns what is left of a long poll's time. The client counts from its own send, so a poll that
+ * took all of its time after a wait at a saturated node would end after the client's timeout. */
+static inline uint64_t request_poll_ns(const struct request *request, uint64_t wanted_ns)
+{
+    return wanted_ns - u64_min(request->waited_ns, wanted_ns);
+}
+
 /* ---- lifetime -------------------------------------------------------------------------------- */
 
 static inline void request_hold(struct request *request)

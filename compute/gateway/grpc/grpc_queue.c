@@ -240,8 +240,9 @@ static void pull_run(struct grpc_op *op)
     queue->message_max = request->batch_size < 1 ? 1
                                                  : (uint32_t)u64_min((uint64_t)request->batch_size,
                                                        RECEIVE_MESSAGES_MAX);
-    queue->poll_until_ns = u64_min(
-        base->begun_ns + wanted_ms * NS_PER_MS, base->has_deadline ? base->until_ns : UINT64_MAX);
+    uint64_t left_ns = base->has_deadline ? base->until_ns - base->begun_ns : UINT64_MAX;
+    queue->poll_until_ns =
+        base->begun_ns + request_poll_ns(base, u64_min(wanted_ms * NS_PER_MS, left_ns));
     /* An operator's `message tail` must not keep a topic from growing. */
     if (strncmp(base->client_id, "tidectl@", strlen("tidectl@")) != 0)
         queue->uses = META_USE_PULLED | META_USE_ASSIGNED;

@@ -72,8 +72,8 @@ static uint64_t poll_until_ns(const struct grpc_op *op, const struct session *se
     if (needs_short_poll(op, session))
         poll_ns = u64_min(poll_ns, SHORT_POLL_MS * NS_PER_MS);
     if (deadline_ns != 0 && now_ns + poll_ns > deadline_ns - margin_ns)
-        return deadline_ns < now_ns + margin_ns ? 0 : deadline_ns - margin_ns;
-    return now_ns + poll_ns;
+        poll_ns = deadline_ns - u64_min(now_ns + margin_ns, deadline_ns);
+    return now_ns + request_poll_ns(&op->base, poll_ns);
 }
 
 /* ---- late answers ---------------------------------------------------------------------------- */

@@ -240,7 +240,8 @@ static void on_group(struct request *request, const struct view_group *group)
         count < 1 || receive->poll.order != 0 ? 1 : (uint32_t)u64_min((uint64_t)count, allowance);
     if (wait_ms > 0 && !op->peer->is_ending)
         receive->poll.poll_until_ns =
-            request->begun_ns + u64_min((uint64_t)wait_ms, WAIT_MS_MAX) * NS_PER_MS;
+            request->begun_ns +
+            request_poll_ns(request, u64_min((uint64_t)wait_ms, WAIT_MS_MAX) * NS_PER_MS);
     receive->poll.starts_at_oldest = remoting_frame_number(&op->frame, "initMode", 1) == 0;
     receive->poll.done = on_polled;
     receive->poll.context = op;

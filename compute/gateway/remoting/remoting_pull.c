@@ -354,7 +354,7 @@ static uint64_t wait_end_ns(const struct remoting_op *op)
 {
     const uint64_t step_ns = WAIT_STEP_MS * NS_PER_MS;
     uint32_t wait_ms = bounded(op, "suspendTimeoutMillis", 0, WAIT_MS_MAX);
-    uint64_t end_ns = op->base.begun_ns + wait_ms * NS_PER_MS;
+    uint64_t end_ns = op->base.begun_ns + request_poll_ns(&op->base, wait_ms * NS_PER_MS);
 
     if (wait_ms < WAIT_LONG_MS || wait_ms > WAIT_MS_MAX - WAIT_STEP_MS || op->peer == NULL ||
         puller_of(op) != REMOTING_PULLER_PUSH)

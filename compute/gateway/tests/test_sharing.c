@@ -253,3 +253,50 @@ Test(sharing, full_send_buffers_of_other_instances_drop_no_send_of_a_quiet_one)
     cr_assert_eq(NODE->metrics.send_message_count, 1);
     classic_end();
 }
+
+static void expect_ends_after_2_s(uint64_t began_ms, const char *kind)
+{
+    uint64_t took_ms = compute_fixture_now_ms(&classic.r) - began_ms;
+
+    cr_expect(took_ms >= 2000 && took_ms < 2500, "the %s took %lu ms", kind, took_ms);
+}
+
+Test(sharing, a_long_poll_is_shortened_by_its_wait_at_a_saturated_node, .init = begin)
+{
+    const struct classic_request pop = { .code = 200050,
+        .access_key = "AK",
+        .fields = { "consumerGroup", "g", "exp", "*", "invisibleTime", "20000", "pollTime", "5000",
+            "topic", "one" } };
+    const struct classic_request pull = { .code = 11,
+        .access_key = "AK",
+        .fields = { "consumerGroup", "h", "queueId", "0", "queueOffset", "0", "subscription", "*",
+            "suspendTimeoutMillis", "5000", "sysFlag", "6", "topic", "one" } };
+    V2(PullMessageRequest) grpc_pull = V2_INIT(PULL_MESSAGE_REQUEST);
+    V2(Broker) broker = V2_INIT(BROKER);
+    char broker_name[] = "default-s1";
+
+    NODE->env->read_delay = (struct env_read_delay){ 5 * SECOND_NS, 3 * SECOND_NS };
+    uint64_t began_ms = compute_fixture_now_ms(&classic.r);
+    start_receive(&asked, NULL, "g");
+    ask_wait(&asked);
+    expect_ends_after_2_s(began_ms, "receive");
+
+    grpc_pull.message_queue = make_receive(&classic.r, "one", "h", 1)->message_queue;
+    grpc_pull.message_queue->id = 0;
+    grpc_pull.message_queue->broker = &broker;
+    broker.name = broker_name;
+    grpc_pull.group = make_resource(&classic.r, "h");
+    grpc_pull.long_polling_timeout = make_duration(&classic.r, 5000);
+    began_ms = compute_fixture_now_ms(&classic.r);
+    ask_start(&classic.r, &asked, "PullMessage", &grpc_pull.base, NULL, 10000);
+    ask_wait(&asked);
+    expect_ends_after_2_s(began_ms, "gRPC pull");
+
+    began_ms = compute_fixture_now_ms(&classic.r);
+    cr_expect_eq(classic_call(pop), 19);
+    expect_ends_after_2_s(began_ms, "POP");
+    began_ms = compute_fixture_now_ms(&classic.r);
+    cr_expect_eq(classic_call(pull), 19);
+    expect_ends_after_2_s(began_ms, "classic pull");
+    classic_end();
+}
