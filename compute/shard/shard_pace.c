@@ -10,8 +10,10 @@
 #define PACE_SENDING_NS    5000000u  /* for so long each send counts as "sends keep coming" */
 #define PACE_STALL_NS      50000000u /* ... in sum: producers that stall come back all at once */
 #define PACE_PAUSE_MS      3u        /* if no block with sends closes meanwhile */
-#define PACE_MESSAGES_MAX  1024u     /* in a turn: by the rate, and of each group */
-#define PACE_LOAD_BYTES    KIB(32)   /* packed */
+#define PACE_SLOT_MS       3u        /* a turn at a burst of timers can take most of that */
+#define PACE_REST_MS_MAX   100u
+#define PACE_MESSAGES_MAX  1024u   /* in a turn: by the rate, and of each group */
+#define PACE_LOAD_BYTES    KIB(32) /* packed */
 #define PACE_HELD_SHARE    2u    /* of the cache for loaded blocks: the rest is for the next load */
 #define PACE_ANSWER_COST   3u    /* beside its messages: as so many more */
 #define PACE_CREDIT        1000u /* of a message */
@@ -36,6 +38,18 @@ bool shard_pace_has_neighbour(const struct shard *shard)
     bool is_own = pace->sender.value == shard->options.instance.value;
     uint64_t until_ns = is_own ? pace->before_ns : pace->sending_ns;
     return until_ns != 0 && env_turn_ns(shard->env) < until_ns + PACE_STALL_NS;
+}
+
+uint64_t shard_pace_rest_ms(struct shard *shard)
+{
+    struct shard_pace *pace = shard->options.pace;
+    uint64_t now_ms = env_now_ms(shard->env);
+
+    if (!shard_pace_has_neighbour(shard))
+        return 0;
+    pace->rested_ms =
+        u64_min(u64_max(pace->rested_ms, now_ms) + PACE_SLOT_MS, now_ms + PACE_REST_MS_MAX);
+    return pace->rested_ms - now_ms;
 }
 
 void shard_pace_sent(struct shard *shard, uint32_t message_count)

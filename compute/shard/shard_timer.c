@@ -76,6 +76,7 @@ static bool lane_run(struct shard *shard, struct shard_timer_lane *lane, struct 
         lane->written_end = core->next_position + (core->open != NULL);
     }
     lane->is_yielding = true; /* a deferred turn would come before the loop looks at its sockets */
+    shard->timers.rested_ms = env_now_ms(shard->env) + shard_pace_rest_ms(shard);
     return false;
 }
 
@@ -114,8 +115,9 @@ void shard_timer_turn(struct shard *shard)
         at_ms = u64_min(at_ms, core_due_at_ms(core));
     if (is_carried)
         at_ms = u64_min(at_ms, core_timer_carry_at_ms(core));
+    uint64_t rest_ms = timers->rested_ms - u64_min(env_now_ms(shard->env), timers->rested_ms);
     if (timers->fire.is_yielding || timers->carry.is_yielding || timers->scan.is_yielding)
-        at_ms = u64_min(at_ms, core->cluster_ms);
+        at_ms = u64_min(at_ms, core->cluster_ms + rest_ms);
     if (timers->timer_ms != 0 && timers->timer_ms <= at_ms)
         return;
     timers->timer_ms = at_ms;

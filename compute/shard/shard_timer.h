@@ -17,6 +17,7 @@ struct shard_timers {
     struct shard_load halves;
     struct env_timer timer;
     uint64_t wake_period; /* of cluster time, in which dormant timers were last looked at */
+    uint64_t rested_ms;   /* the lanes that yield go on then, by the local clock */
     uint64_t timer_ms;    /* cluster time that it is set for; 0: it is not */
 };
 
