@@ -18,6 +18,8 @@
 
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
 #define MEASURE_LOOKS 2048u /* at queues and positions, in one turn of the loop */
+#define MEASURE_REST_MS 5000u
+#define MEASURE_PARTS   32u /* new records of this part of the state's size end the rest */
 
 struct shard_id shard_id_of(const struct shard *shard)
 {
@@ -46,13 +48,20 @@ static void on_measure(struct env_timer *timer)
     (void)shard_state_bytes(CONTAINER_OF(timer, struct shard, measure));
 }
 
-/* A large state is measured in steps, because other instances' requests wait meanwhile. */
+/* A large state is measured in steps, because other instances' requests wait meanwhile. That takes
+ * so long that it is repeated only after a rest, or if the log has grown enough to matter. */
 uint64_t shard_state_bytes(struct shard *shard)
 {
     struct shard_state *state = &shard->core.state;
+    uint64_t now_ms = env_now_ms(shard->env);
 
-    if (!shard_state_measure(state, MEASURE_LOOKS) && !shard->is_closing)
+    if (state->measured_count == 0 && now_ms < shard->measure_rested_ms &&
+        state->raw_bytes - state->memory_raw_bytes < state->memory_bytes / MEASURE_PARTS)
+        return state->memory_bytes;
+    if (!shard_state_measure(state, MEASURE_LOOKS) && !shard->is_closing) {
+        shard->measure_rested_ms = now_ms + MEASURE_REST_MS;
         env_timer_after_ms(shard->env, &shard->measure, 0, on_measure);
+    }
     return state->memory_bytes;
 }
 

@@ -41,8 +41,9 @@ struct shard {
     struct env_timer expiry;
     uint64_t expiry_at_ms;
     struct env_timer measure; /* see shard_state_bytes() */
-    uint64_t swept_waiting;   /* 1 + log.durable at the last sweep of filters; 0: no block waited */
-    bool is_lite_due;         /* the sweep goes on when a block is durable */
+    uint64_t measure_rested_ms;
+    uint64_t swept_waiting; /* 1 + log.durable at the last sweep of filters; 0: no block waited */
+    bool is_lite_due;       /* the sweep goes on when a block is durable */
 
     /* parts */
     struct shard_ops ops;

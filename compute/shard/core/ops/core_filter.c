@@ -326,7 +326,8 @@ void core_filter_sweep(struct shard_core *core, const struct core_filter_hooks *
         else
             report(sets->at[i], hooks);
     }
-    core_interest_on_concurrent(core, hooks->is_concurrent, hooks->context);
+    core_interest_on_concurrent(
+        core, core->now_ms / CORE_FILTER_SWEEP_MS, hooks->is_concurrent, hooks->context);
 }
 
 /* ---- questions ------------------------------------------------------------------------------- */

@@ -8,6 +8,7 @@
 #include "compute/shard/core/ops/core_ready.h"
 #include "compute/shard/core/ops/core_use.h"
 
+#define LOOKS_MAX 1024u /* at groups in one sweep; each goes through all queues of its topic */
 /* The budget of a message for the filters of one group's polls, in the units of filter_test(). A
  * send is done in one turn of the loop, and each of its messages is tested. */
 #define WAKE_BUDGET     10000
@@ -304,14 +305,17 @@ static bool is_held_by_order(const struct shard_state *state, const struct inter
     return false;
 }
 
-void core_interest_on_concurrent(struct shard_core *core,
+void core_interest_on_concurrent(struct shard_core *core, uint64_t round,
     bool (*is_concurrent)(struct group_id group, void *context), void *context)
 {
+    uint32_t parts = 1 + core->interest_count / LOOKS_MAX;
+    uint64_t part = round % parts;
+
     for (uint32_t i = core->interest_count; i-- > 0;) {
         const struct interest_set *set = core->interests[i];
 
-        if (set->parked->filter.lite_client == 0 && is_held_by_order(&core->state, set) &&
-            is_concurrent(set->group, context))
+        if (i % parts == part && set->parked->filter.lite_client == 0 &&
+            is_held_by_order(&core->state, set) && is_concurrent(set->group, context))
             fire(core, set->parked);
     }
 }

@@ -25,8 +25,9 @@ void core_interest_offer_retries(struct shard_core *core, struct group_id group)
 /* For each filter of the group's polls: one of them, if it could get something. */
 void core_interest_offer_each(
     struct shard_core *core, struct topic_id topic, struct group_id group);
-/* One poll of each group that is no longer ordered, and still has messages held up by its order. */
-void core_interest_on_concurrent(struct shard_core *core,
+/* One poll of each group that is no longer ordered, and still has messages held up by its order.
+ * If thousands of groups wait, each round looks at another part of them. */
+void core_interest_on_concurrent(struct shard_core *core, uint64_t round,
     bool (*is_concurrent)(struct group_id group, void *context), void *context);
 /* All whose group could get something: after a change that touches many, which is rare. */
 void core_interest_look_again(struct shard_core *core);

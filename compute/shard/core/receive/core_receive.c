@@ -419,6 +419,7 @@ void core_receive_subscribe(struct shard_core *core, const struct receive_work *
 
 enum status core_receive_topic(struct shard_core *core, struct receive_work *work)
 {
+    shard_state_prefetch(&core->state, work->op->topic, work->op->group);
     uint32_t count = queue_count(core, work->op->topic);
 
     TRY(start_each(core, work, count));

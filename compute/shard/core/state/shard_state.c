@@ -9,6 +9,8 @@
 #include "compute/shard/core/state/runs/tag_list.h"
 #include "compute/shard/core/state/timers/timer_fold.h"
 
+#define PREFETCH_FROM        1024u /* queues; fewer are usually in the cache */
+#define PREFETCH_MAX         16u   /* queues, and groups of each */
 #define CAPACITY_FIRST       4
 #define PREFETCHED_BYTES_MAX 2048 /* of an index: in a longer one the CPU sees what comes */
 
@@ -124,6 +126,33 @@ struct consumption *shard_state_group(const struct shard_queue *queue, struct gr
     if (i == queue->group_count || queue->groups[i]->group.value != group.value)
         return NULL;
     return queue->groups[i];
+}
+
+/* Each loop only reads what the one before it has asked for, so the cache misses overlap. */
+void shard_state_prefetch(
+    const struct shard_state *state, struct topic_id topic, struct group_id group)
+{
+    if (state->queue_count < PREFETCH_FROM)
+        return;
+    uint32_t first = shard_state_queue_index(state, topic, 0), count = 0;
+    uint32_t count_max = (uint32_t)u64_min(state->queue_count - first, PREFETCH_MAX);
+    struct shard_queue *const *queues = state->queues + first;
+
+    for (uint32_t i = 0; i < count_max; i++)
+        prefetch(queues[i], offsetof(struct shard_queue, timers));
+    for (; count < count_max && queues[count]->topic.value == topic.value; count++)
+        __builtin_prefetch((const void *)queues[count]->groups);
+    for (uint32_t i = 0; i < count; i++) {
+        for (uint32_t k = 0; queues[i]->group_count <= PREFETCH_MAX && k < queues[i]->group_count;
+            k++)
+            __builtin_prefetch(queues[i]->groups[k]);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const struct consumption *found = shard_state_group(queues[i], group);
+
+        if (found != NULL)
+            prefetch(found, sizeof(*found));
+    }
 }
 
 struct consumption *shard_state_consumption(

@@ -217,6 +217,10 @@ void shard_state_schedule(struct shard_state *state, struct consumption *consump
 struct consumption *shard_state_announce(
     struct shard_state *state, uint64_t now_ms, uint32_t *count);
 
+/* Asks the processor to load the group's positions in the topic's first queues. A large state does
+ * not fit into its cache, and a receive would wait for several misses in each queue. */
+void shard_state_prefetch(
+    const struct shard_state *state, struct topic_id topic, struct group_id group);
 /* About what its queues, indexes, groups and deliveries take. */
 uint64_t shard_state_memory(struct shard_state *state);
 /* Does the same for about `look_count` more queues and positions, which must be at least 1. Returns
