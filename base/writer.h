@@ -44,7 +44,8 @@ static inline void writer_copy(struct writer *out, const void *from, size_t size
 {
     void *space = writer_reserve(out, size_bytes);
 
-    if (space != NULL && size_bytes > 0)
+    /* A test of `space` would make gcc assume that `base` can be NULL, and warn in LTO builds. */
+    if (!out->failed && size_bytes > 0)
         memcpy(space, from, size_bytes);
 }
 
