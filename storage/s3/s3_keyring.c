@@ -58,9 +58,8 @@ static void use_source(struct s3_keyring *keyring, const struct s3_source *sourc
     uint64_t now_ms = env_now_ms(keyring->env);
 
     if (!keyring->may_name) {
-        end_read(keyring, "it names a process or a token, which is allowed only if others cannot "
-                          "write it, root or the node's user owns it, and it is outside the data "
-                          "directory");
+        end_read(keyring, "to name a process or a token, it must be owned by root or the node's "
+                          "user, not be world-writable, and be outside the data directory");
     } else if (memcmp(source, &issuer->source, sizeof(*source)) == 0 &&
                now_ms < (keyring->is_rejected ? keyring->retry_ms : keyring->renew_ms)) {
         end_read(keyring, issuer->problem[0] != 0 ? issuer->problem : NULL);
@@ -79,7 +78,7 @@ static const char *parse(
     if (keyring->status == STATUS_NOT_FOUND)
         return "it does not exist";
     if (keyring->status == STATUS_DENIED)
-        return "it is no file that the node's user may read";
+        return "the node's user may not read it, or it is not a file";
     if (keyring->status != STATUS_OK || keyring->is_read_stale)
         return "it cannot be read";
     if (keyring->text_bytes >= FILE_BYTES_MAX)
