@@ -19,7 +19,7 @@ spec:
       ports: [{port: 9702}, {port: 9712}, {port: 5557}]
     {{- with $policy.operators }}
     - from: {{ toJson . }}
-      ports: [{port: 9701}, {port: 9711}, {port: 9721}]
+      ports: [{port: 9700}, {port: 9701}, {port: 9711}, {port: 9721}]
     {{- end }}
   {{- if $policy.egress }}
   egress:
