@@ -4,6 +4,7 @@ import shutil
 
 from harness import processes
 from harness.processes import ROOT
+from harness.wait import WAIT_SECONDS, wait_until
 
 BUILT = ROOT / "build/clients"
 TOOLS = {"java": ("javac", "mvn"), "go": ("go",), "node": ("node", "npm"), "python": ("python3",), "rust": ("cargo",)}
@@ -47,3 +48,11 @@ def build_classic(client: str) -> None:
 @functools.cache
 def build_grpc(language: str) -> None:
     build(language, 'go_client "$clients/go/agent" agent' if language == "go" else f'{language}_client "$clients/{language}"')
+
+
+def until_ok(application, *words):
+    """A client gives up a call after 3 s, which a busy machine may take. An application then repeats the call."""
+    answers = []
+    wait_until(lambda: answers.append(application.ask(*words, timeout=WAIT_SECONDS)) or answers[-1].ok,
+               lambda: f"{words}: {answers[-1].words}")
+    return answers[-1].words

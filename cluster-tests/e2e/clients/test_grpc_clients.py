@@ -1,19 +1,12 @@
 """Each official gRPC client sends, receives and acknowledges. The scripts send-receive and message-types test everything else."""
 import pytest
+from harness.clients import until_ok
 from harness.wait import WAIT_SECONDS, wait_until
 
 COUNT = 20
 INVISIBLE_MS = 10000  # the shortest that a receive may ask for
 
 pytestmark = [pytest.mark.merge, pytest.mark.setup("clients")]
-
-
-def until_ok(application, *words):
-    """A client gives up a call after 3 s, which a busy machine may take. An application then repeats the call."""
-    answers = []
-    wait_until(lambda: answers.append(application.ask(*words, timeout=WAIT_SECONDS)) or answers[-1].ok,
-               lambda: f"{words}: {answers[-1].words}")
-    return answers[-1].words
 
 
 @pytest.mark.parametrize("language", ["java", "go", "python", "node", "rust"])

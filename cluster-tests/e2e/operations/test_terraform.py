@@ -6,7 +6,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from harness.wait import WAIT_SECONDS, wait_until
+from harness.clients import until_ok
+from harness.wait import wait_until
 
 SOURCE = Path(__file__).resolve().parents[3] / "tools/terraform"
 ADDRESS = "tidemq.internal/tidemq/tidemq"
@@ -210,13 +211,6 @@ def tofu(cluster, new_tofu):
     tofu = new_tofu("tofu", TIDEMQ_API_KEY=cluster.query("api-key", "create", "terraform", "--role", "administrator")["key"])
     tofu.write(SHOP)
     return tofu
-
-
-def until_ok(application, *words):
-    answers = []
-    wait_until(lambda: answers.append(application.ask(*words, timeout=WAIT_SECONDS)) or answers[-1].ok,
-               lambda: f"{words}: {answers[-1].words}")
-    return answers[-1].words
 
 
 def test_source():

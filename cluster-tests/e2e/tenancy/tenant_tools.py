@@ -1,10 +1,6 @@
 """What the tests of tenants share."""
 import json
 
-from harness.tidectl import Tidectl
-
-expect_soon = Tidectl.expect_soon
-
 
 def write_client(cluster, keys, name="client"):
     """Writes a file for --client, and returns its path. Without that flag, tidectl reads the file with the default name."""

@@ -1,7 +1,7 @@
 """An operator restricts a user, and that user's client meets each change, also while it waits."""
 import pytest
 from harness.wait import wait_until
-from tenant_tools import expect_soon, write_client
+from tenant_tools import write_client
 
 pytestmark = [pytest.mark.short, pytest.mark.merge]
 GRANT, REVOKE, CHECK = (("acl", verb, "shop") for verb in ("grant", "revoke", "check"))
@@ -15,21 +15,21 @@ def cluster(new_cluster):
     cluster.start({})
     cluster.run("topic", "create", "orders")
     write_client(cluster, cluster.add_user("shop"))
-    expect_soon(cluster, 0, "sent", *SEND, "demo", "x")
+    cluster.expect_soon(0, "sent", *SEND, "demo", "x")
     return cluster
 
 
 def test_client_has_only_the_granted_rights(cluster):
     cluster.expect(0, "loses pub, sub and get", *GRANT, "--topic", "ord*", "--actions", "pub")
-    expect_soon(cluster, 6, "tidectl acl grant shop --topic 'demo' --actions pub", *SEND, "demo", "x")
+    cluster.expect_soon(6, "tidectl acl grant shop --topic 'demo' --actions pub", *SEND, "demo", "x")
     cluster.expect(0, "sent", *SEND, "orders", "first")
     cluster.expect(6, 'right sub on topic "orders"', *RECEIVE)
     cluster.expect(0, "updated", *GRANT, "--topic", "ord*", "--actions", "sub")
-    expect_soon(cluster, 6, 'right sub on group "billing"', *RECEIVE, "--wait", "1s")
+    cluster.expect_soon(6, 'right sub on group "billing"', *RECEIVE, "--wait", "1s")
     cluster.expect(0, "from 192.0.2.0/24", *GRANT, "--group", "billing", "--actions", "sub", "--from", "192.0.2.9/24")
-    expect_soon(cluster, 6, '"billing" from 127.0.0.1', *RECEIVE, "--wait", "1s")
+    cluster.expect_soon(6, '"billing" from 127.0.0.1', *RECEIVE, "--wait", "1s")
     cluster.expect(0, "updated", *GRANT, "--group", "billing", "--actions", "sub", "--from", "127.0.0.0/8")
-    expect_soon(cluster, 0, "first", *RECEIVE, "--ack", "--wait", "30s")
+    cluster.expect_soon(0, "first", *RECEIVE, "--ack", "--wait", "30s")
     cluster.expect(0, r"shop +allow +topic +ord\* +pub,sub", "acl", "list")
     cluster.expect(0, r'allowed: by the rule "allow pub,sub on topic ord\*"', *CHECK, "--topic", "orders", "--action", "pub")
     cluster.expect(9, "denied", *CHECK, "--group", "billing", "--action", "sub", "--from", "10.0.0.1")
@@ -45,9 +45,9 @@ def test_deny_rule_ends_a_waiting_receive(cluster, spawn):
 
 def test_user_stays_restricted_without_its_last_rule(cluster):
     cluster.run(*GRANT, "--topic", "ord*", "--actions", "pub")
-    expect_soon(cluster, 6, "lacks the right pub", *SEND, "demo", "x")
+    cluster.expect_soon(6, "lacks the right pub", *SEND, "demo", "x")
     cluster.expect(0, "updated", *REVOKE, "--topic", "ord*")
-    expect_soon(cluster, 6, "lacks the right pub", *SEND, "orders", "x")
+    cluster.expect_soon(6, "lacks the right pub", *SEND, "orders", "x")
     cluster.expect(0, r"user_access default/shop +revoke .* on topic ord\*", "audit", "list")
 
 
@@ -78,10 +78,10 @@ def test_client_without_keys_is_the_user_of_its_network(cluster):
     write_client(cluster, ("", ""))
     cluster.expect(6, "access key.*user update USER --from 127.0.0.1", *SEND, "demo", "x")
     cluster.expect(0, "created", "user", "create", "legacy", "--from", "127.0.0.0/8")
-    expect_soon(cluster, 0, "sent", *SEND, "demo", "x")
+    cluster.expect_soon(0, "sent", *SEND, "demo", "x")
     cluster.expect(5, "belongs to user legacy", "user", "update", "shop", "--from", "127.0.0.0/8")
     cluster.expect(0, "updated", "user", "update", "shop", "--from", "127.0.0.1")
-    expect_soon(cluster, 6, 'user "shop" lacks', *SEND, "demo", "x")  # The longest match wins.
+    cluster.expect_soon(6, 'user "shop" lacks', *SEND, "demo", "x")  # The longest match wins.
     cluster.expect(0, "legacy .* 127.0.0.0/8", "user", "list")
     write_client(cluster, ("legacy", "a-wrong-secret"))
     cluster.expect(6, "signature is wrong", *SEND, "demo", "x")
