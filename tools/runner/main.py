@@ -178,11 +178,22 @@ def run_tests(options: argparse.Namespace) -> int:
     return 1 if failed else 3 if left else 0
 
 
+def ignore_signals() -> None:
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: None)  # With SIG_IGN, Python reports a pending signal as an error.
+
+
+def interrupt(*_: object) -> NoReturn:
+    """A second signal must not interrupt the clean-up, or the tests would go on in their threads."""
+    ignore_signals()
+    raise KeyboardInterrupt
+
+
 def main() -> int:
     # At any other fatal signal, the kernel tells the keepers, which then end the processes.
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, signal.default_int_handler)
+        signal.signal(number, interrupt)
     try:
         options = parse(sys.argv[1:])
         if options.report:
@@ -201,8 +212,7 @@ def main() -> int:
         print("test: The run was interrupted, and is ending its processes.", file=sys.stderr)
         return 130
     finally:
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, signal.SIG_IGN)
+        ignore_signals()
         processes.stop_all()
 
 
