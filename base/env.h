@@ -201,6 +201,9 @@ struct env {
     uint64_t turn_ns;            /* private: env_turn_ns() */
 
     struct env_read_delay read_delay; /* during a read callback; otherwise 0 */
+    /* in: tenants took turns in work that the groups of the streams do not show, such as forwarded
+     * sends. The loop clears it, and keeps its turns short for a while. */
+    bool is_shared;
 };
 
 static inline void env_req_begin_(struct env_req *req, env_cb cb)

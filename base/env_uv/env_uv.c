@@ -220,6 +220,9 @@ static void turn_on_prepare(uv_prepare_t *prepare)
     env_uv_read_waiting(uv);
     uv->env.turn_ns = env_uv_now_ns(&uv->env);
     read_order_turn(&uv->order, uv->env.turn_ns);
+    if (uv->env.is_shared)
+        read_order_share(&uv->order, uv->env.turn_ns);
+    uv->env.is_shared = false;
     mem_settle(&uv->mem);
     env_uv_heap_advise(uv);
     timers_run(uv);

@@ -43,6 +43,11 @@ void read_order_turn(struct read_order *order, uint64_t now_ns)
     order->reading = NULL;
 }
 
+void read_order_share(struct read_order *order, uint64_t now_ns)
+{
+    order->mixed_until_ns = now_ns + MIXED_NS;
+}
+
 static uint64_t behind_ns_of(const struct read_order_group *group, uint64_t now_ns)
 {
     return group->behind_ns == group->window_ns || now_ns - group->window_ns >= PAUSE_NS
@@ -70,7 +75,8 @@ static uint64_t more_ns_for(const struct read_order *order, const struct read_or
 
     if (now_ns < order->mixed_until_ns)
         return 0;
-    if (now_ns >= order->mixed_until_ns + ALONE_NS && behind_ns_of(group, now_ns) > 0)
+    if (group != &order->groups[0] && now_ns >= order->mixed_until_ns + ALONE_NS &&
+        behind_ns_of(group, now_ns) > 0)
         return BEHIND_NS;
     return u64_min((uint64_t)group->waiting_count * NS_A_WAITER, WAITERS_NS_MAX);
 }

@@ -52,6 +52,8 @@ struct read_order {
 };
 
 void read_order_turn(struct read_order *order, uint64_t now_ns); /* one ends */
+/* The loop has worked for another tenant, whose own stream it has not read. */
+void read_order_share(struct read_order *order, uint64_t now_ns);
 /* Returns for how long the stream's group has been behind, or 0. */
 uint64_t read_order_behind_ns(
     const struct read_order *order, const struct read_order_stream *stream, uint64_t now_ns);

@@ -162,4 +162,6 @@ Test(read_order, a_group_that_is_behind_has_long_turns_only_while_its_tenant_is_
     cr_expect_leq(last_turn_ns(1), short_ns);
     cr_expect_leq(last_turn_ns(1900), short_ns);
     cr_expect_gt(last_turn_ns(500), 4 * short_ns);
+    read_order_share(&order, now_ns);
+    cr_expect_leq(last_turn_ns(1900), short_ns);
 }

@@ -10,8 +10,9 @@
 #define PACE_SENDING_NS    5000000u  /* for so long each send counts as "sends keep coming" */
 #define PACE_STALL_NS      50000000u /* ... in sum: producers that stall come back all at once */
 #define PACE_PAUSE_MS      3u        /* if no block with sends closes meanwhile */
-#define PACE_SLOT_MS       3u        /* a turn at a burst of timers can take most of that */
-#define PACE_REST_MS_MAX   100u
+#define PACE_SLOT_FACTOR   4u        /* a turn at timers also causes loads, blocks and deliveries */
+#define PACE_SLOT_NS_MAX   3000000u
+#define PACE_REST_NS_MAX   100000000u
 #define PACE_MESSAGES_MAX  1024u   /* in a turn: by the rate, and of each group */
 #define PACE_LOAD_BYTES    KIB(32) /* packed */
 #define PACE_HELD_SHARE    2u    /* of the cache for loaded blocks: the rest is for the next load */
@@ -40,16 +41,17 @@ bool shard_pace_has_neighbour(const struct shard *shard)
     return until_ns != 0 && env_turn_ns(shard->env) < until_ns + PACE_STALL_NS;
 }
 
-uint64_t shard_pace_rest_ms(struct shard *shard)
+uint64_t shard_pace_rest_ms(struct shard *shard, uint64_t took_ns)
 {
     struct shard_pace *pace = shard->options.pace;
-    uint64_t now_ms = env_now_ms(shard->env);
+    uint64_t now_ns = env_now_ns(shard->env);
+    uint64_t slot_ns = u64_min(took_ns * PACE_SLOT_FACTOR, PACE_SLOT_NS_MAX);
 
     if (!shard_pace_has_neighbour(shard))
         return 0;
-    pace->rested_ms =
-        u64_min(u64_max(pace->rested_ms, now_ms) + PACE_SLOT_MS, now_ms + PACE_REST_MS_MAX);
-    return pace->rested_ms - now_ms;
+    pace->rested_ns =
+        u64_min(u64_max(pace->rested_ns, now_ns) + slot_ns, now_ns + PACE_REST_NS_MAX);
+    return (pace->rested_ns - now_ns) / (NS_PER_S / 1000);
 }
 
 void shard_pace_sent(struct shard *shard, uint32_t message_count)
@@ -256,6 +258,7 @@ void shard_pace_appended(struct shard_op *op)
     else if (op->wait.kind == SHARD_OP_ACK && pace != NULL)
         is_behind = group_of(pace, ((struct shard_ack *)op)->group)->waiting_count > 0;
     op->shard->pacing.is_hurried |= !is_behind;
+    op->shard->env->is_shared |= shard_pace_has_neighbour(op->shard);
 }
 
 bool shard_pace_is_patient(const struct shard *shard)

@@ -44,7 +44,7 @@ struct shard_pace {
     uint64_t sending_ns;       /* until then sends keep coming */
     struct instance_id sender; /* of the last send */
     uint64_t before_ns;        /* `sending_ns` when that instance followed another one */
-    uint64_t rested_ms;        /* the last slot that shard_pace_rest_ms() has given out */
+    uint64_t rested_ns;        /* the end of the last slot of shard_pace_rest_ms() */
     uint64_t sent_count;       /* messages, since its last turn */
     uint64_t turn_ns;          /* that turn */
     int32_t credit;            /* thousandths of a message, earned by time */
@@ -66,9 +66,9 @@ void shard_pace_closed(struct shard *shard);           /* it has closed */
 bool shard_pace_holds(struct shard_op *op);
 bool shard_pace_is_sending(const struct shard *shard);    /* sends keep coming to its node */
 bool shard_pace_has_neighbour(const struct shard *shard); /* those of another instance do */
-/* Reserves the shard's next turn at a burst of timers, and returns the time until then. Beside a
- * neighbour, the node's shards share one turn in each slot, so the loop stays free in between. */
-uint64_t shard_pace_rest_ms(struct shard *shard);
+/* Returns how long a shard rests after a turn at a burst of timers. Beside a neighbour, each such
+ * turn on the node books a slot of several times its own length, so the loop is mostly free. */
+uint64_t shard_pace_rest_ms(struct shard *shard, uint64_t took_ns);
 /* How much the load that begins now may bring, packed. */
 uint32_t shard_pace_load_bytes(struct shard *shard);
 /* True: no load begins for it now. NULL: for a block that a receive passed over. */

@@ -54,6 +54,7 @@ static bool lane_run(struct shard *shard, struct shard_timer_lane *lane, struct 
         return false;
     if (shard->log.durable >= lane->written_end)
         lane->written_bytes = 0;
+    uint64_t began_ns = parts > 1 ? env_now_ns(shard->env) : 0;
     for (uint32_t i = 0; i < STEPS_MAX && core->due.work_count < work_end; i++) {
         uint64_t before_bytes = core->state.raw_bytes;
         struct timer_want want;
@@ -76,7 +77,9 @@ static bool lane_run(struct shard *shard, struct shard_timer_lane *lane, struct 
         lane->written_end = core->next_position + (core->open != NULL);
     }
     lane->is_yielding = true; /* a deferred turn would come before the loop looks at its sockets */
-    shard->timers.rested_ms = env_now_ms(shard->env) + shard_pace_rest_ms(shard);
+    if (parts > 1)
+        shard->timers.rested_ms =
+            env_now_ms(shard->env) + shard_pace_rest_ms(shard, env_now_ns(shard->env) - began_ns);
     return false;
 }
 
@@ -85,9 +88,11 @@ static void on_timer(struct env_timer *timer)
     struct shard *shard = CONTAINER_OF(timer, struct shard, timers.timer);
 
     shard->timers.timer_ms = 0;
-    shard->timers.fire.is_yielding = false;
-    shard->timers.carry.is_yielding = false;
-    shard->timers.scan.is_yielding = false;
+    if (env_now_ms(shard->env) >= shard->timers.rested_ms) { /* another lane may be due earlier */
+        shard->timers.fire.is_yielding = false;
+        shard->timers.carry.is_yielding = false;
+        shard->timers.scan.is_yielding = false;
+    }
     shard_turn_later(shard);
 }
 

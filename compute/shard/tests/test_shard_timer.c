@@ -162,27 +162,30 @@ Test(shard_timer, near_and_far_ones_that_fall_due_in_an_outage_come_in_order)
     expect_due_order(300);
 }
 
-Test(shard_timer, a_burst_leaves_the_loop_to_a_neighbour_between_its_steps)
+/* Simulated work takes no time, so the test books the slots of other shards' turns. */
+Test(shard_timer, a_burst_waits_for_its_slot_only_beside_a_neighbour)
 {
-    uint64_t due_ms = wall(&scene) + 20000, count = 0, step_ms = 0;
+    uint64_t due_ms = wall(&scene) + 20000;
 
     scene.retention_ms = 3600000;
     restart();
     for (unsigned i = 0; i < 1000; i++)
         send_at(due_ms);
     run_until_ms(due_ms - 1);
+    cr_assert_eq(shard_pace_rest_ms(scene.shard, SECOND_NS), 0);
     scene.pace.sender = (struct instance_id){ 999 };
-    scene.pace.sent_ns = 1;
     scene.pace.sending_ns = env_now_ns(scene.shard->env) + 10 * SECOND_NS;
-    for (; count < 1000; run_ms(&scene, 1)) {
-        cr_assert_lt(wall(&scene), due_ms + 1000, "the burst is starved");
-        if (queue_end() == count)
-            continue;
-        cr_assert_leq(queue_end(), count + 256);
-        cr_assert_geq(wall(&scene), step_ms + 3);
-        count = queue_end();
-        step_ms = wall(&scene);
-    }
+    cr_assert_eq(shard_pace_rest_ms(scene.shard, 50000), 0, "a cheap turn needs no rest");
+    for (unsigned i = 1; i <= 40; i++)
+        cr_assert_eq(shard_pace_rest_ms(scene.shard, SECOND_NS), u64_min(3 * i, 100));
+    run_ms(&scene, 90);
+    cr_assert_leq(queue_end(), 256);
+    run_ms(&scene, 500);
+    cr_assert_eq(queue_end(), 1000);
+
+    cr_assert_not(scene.shard->env->is_shared);
+    send_many(&scene, 1);
+    cr_assert(scene.shard->env->is_shared);
 }
 
 Test(shard_timer, storage_that_is_away_or_full_makes_it_late_and_loses_nothing)
