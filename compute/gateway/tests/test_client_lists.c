@@ -101,6 +101,23 @@ Test(client_lists, a_grpc_producer_is_listed_until_its_goodbye)
     expect(1, TOPIC_CLIENTS_PRODUCERS, ORDERS, "");
 }
 
+Test(client_lists, a_grpc_consumer_without_a_goodbye_is_offline_after_a_missed_heartbeat)
+{
+    const struct classic_request connections = {
+        .code = 203, .access_key = "AK", .fields = { "consumerGroup", "g" }
+    };
+    V2(HeartbeatRequest) request = V2_INIT(HEARTBEAT_REQUEST);
+    struct asked asked;
+
+    request.client_type = APACHE__ROCKETMQ__V2__CLIENT_TYPE__SIMPLE_CONSUMER;
+    request.group = make_resource(&classic.r, "g");
+    ask(&classic.r, &asked, "Heartbeat", &request.base);
+    compute_fixture_run_ms(&classic.r, 31000);
+    cr_expect_eq(classic_call(connections), 0, "%s", classic.heard.remark);
+    compute_fixture_run_ms(&classic.r, 5000);
+    cr_expect_eq(classic_call(connections), 206);
+}
+
 Test(client_lists, a_queue_is_listed_while_it_is_pulled_or_committed)
 {
     heartbeat(CONSUMER("CLUSTERING"));

@@ -8,7 +8,8 @@
 #include "compute/gateway/remoting/admin/remoting_admin.h"
 #include "compute/gateway/remoting/remoting_forward.h"
 
-#define VERSION_OF_GRPC 413 /* RocketMQ 5.0.0, which Apache also shows for every gRPC client */
+#define VERSION_OF_GRPC 413    /* RocketMQ 5.0.0, which Apache also shows for every gRPC client */
+#define SILENT_MS_MAX   35000u /* Rust sends a heartbeat every 30 s, and the others more often */
 
 static void put_connection(struct remoting_text *text, struct bytes client_id, struct bytes address,
     const char *language, int64_t version)
@@ -144,15 +145,17 @@ static const char *language_of_grpc(struct bytes language)
 }
 
 /* The polls of a classic POP consumer have sessions too, in which no language is named. The roster
- * lists that consumer, and knows when it leaves. */
-static void drop_pop_sessions(struct group_members *sessions)
+ * lists that consumer, and knows when it leaves. A gRPC client that has gone without its goodbye
+ * also keeps its session for a while, but is not online. */
+static void keep_online(struct group_members *sessions)
 {
     uint32_t kept_count = 0;
 
     for (uint32_t i = 0; i < sessions->count; i++) {
         const struct group_member *member = &sessions->members[i];
 
-        if (member->kind != GROUP_MEMBER_UNKNOWN || member->language.size_bytes > 0)
+        if ((member->kind != GROUP_MEMBER_UNKNOWN || member->language.size_bytes > 0) &&
+            (member->is_connected || member->silent_ms < SILENT_MS_MAX))
             sessions->members[kept_count++] = *member;
     }
     sessions->count = kept_count;
@@ -241,7 +244,7 @@ static void on_grpc_members(struct group_admin_members *members)
 
     if (!request_resume(&consumers->op->base))
         return;
-    drop_pop_sessions(&members->members);
+    keep_online(&members->members);
     consumers->answer(consumers);
 }
 
