@@ -12,8 +12,9 @@
 #define NS_A_WAITER    1000u
 #define WAITERS_NS_MAX 1000000u
 #define PAUSE_NS       (2 * READ_ORDER_WINDOW_NS) /* so long a turn is a pause of the process */
-/* A group that is behind waits far longer than a turn, so only its throughput matters. Its turns
- * become longer still once no other tenant was read for ALONE_NS. */
+/* Producers that are behind wait far longer than a turn, so only their throughput matters. Their
+ * turns become longer still once no other tenant was read for ALONE_NS. Consumers get no such
+ * turns: each load from storage takes several turns, so the loads would fall behind the reads. */
 #define ALONE_NS  2000000000u
 #define BEHIND_NS 4000000u
 
@@ -72,10 +73,11 @@ static void charge(struct read_order *order, struct read_order_group *next, uint
 static uint64_t more_ns_for(const struct read_order *order, const struct read_order_group *group)
 {
     uint64_t now_ns = order->asked_ns;
+    ptrdiff_t index = group - order->groups;
 
     if (now_ns < order->mixed_until_ns)
         return 0;
-    if (group != &order->groups[0] && now_ns >= order->mixed_until_ns + ALONE_NS &&
+    if (index != 0 && index % 2 == 0 && now_ns >= order->mixed_until_ns + ALONE_NS &&
         behind_ns_of(group, now_ns) > 0)
         return BEHIND_NS;
     return u64_min((uint64_t)group->waiting_count * NS_A_WAITER, WAITERS_NS_MAX);

@@ -12,8 +12,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define READ_ORDER_NS_MAX    250000u /* of a turn, shared by the groups that have a queue */
-#define READ_ORDER_GROUPS    2049u /* group 0 has no tenant; 1 and 2 are one tenant's, and so on */
+#define READ_ORDER_NS_MAX 250000u /* of a turn, shared by the groups that have a queue */
+/* Group 0 has no tenant. Group 1 has a tenant's consumers and 2 its producers, and so on. */
+#define READ_ORDER_GROUPS    2049u
 #define READ_ORDER_WINDOW_NS UINT64_C(250000000)
 
 struct read_order_stream {

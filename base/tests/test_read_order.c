@@ -145,14 +145,14 @@ static uint64_t last_turn_ns(unsigned ms)
     return now_ns - began_ns;
 }
 
-Test(read_order, a_group_that_is_behind_has_long_turns_only_while_its_tenant_is_alone)
+Test(read_order, only_producers_that_are_behind_and_alone_have_long_turns)
 {
     const uint64_t short_ns = READ_ORDER_NS_MAX + 2 * READ_NS;
 
     now_ns = UINT64_C(100000000000);
     read_order_turn(&order, now_ns);
     for (unsigned i = 0; i < 32; i++) {
-        streams[i].group = 1;
+        streams[i].group = 2;
         read_until_it_waits(i);
     }
     cr_expect_leq(last_turn_ns(100), short_ns, "it is not behind yet");
@@ -164,4 +164,7 @@ Test(read_order, a_group_that_is_behind_has_long_turns_only_while_its_tenant_is_
     cr_expect_gt(last_turn_ns(500), 4 * short_ns);
     read_order_share(&order, now_ns);
     cr_expect_leq(last_turn_ns(1900), short_ns);
+    for (unsigned i = 0; i < 32; i++)
+        streams[i].group = 1;
+    cr_expect_leq(last_turn_ns(3000), short_ns, "these are consumers");
 }
