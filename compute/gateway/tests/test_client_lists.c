@@ -111,6 +111,7 @@ Test(client_lists, a_grpc_consumer_without_a_goodbye_is_offline_after_a_missed_h
 
     request.client_type = APACHE__ROCKETMQ__V2__CLIENT_TYPE__SIMPLE_CONSUMER;
     request.group = make_resource(&classic.r, "g");
+    cr_expect_eq(classic_call(connections), 206);
     ask(&classic.r, &asked, "Heartbeat", &request.base);
     compute_fixture_run_ms(&classic.r, 31000);
     cr_expect_eq(classic_call(connections), 0, "%s", classic.heard.remark);
