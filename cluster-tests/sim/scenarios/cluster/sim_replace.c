@@ -159,7 +159,9 @@ const char *sim_replace_run(struct sim_operator *op, const struct enrol_token *t
     uint32_t first = (uint32_t)(world->options.seed % count);
 
     for (uint32_t i = 1; i <= count; i++) {
-        if (sim_world_node(world, SIM_STORAGE, i)->is_held)
+        const struct sim_node *node = sim_world_node(world, SIM_STORAGE, i);
+
+        if (node->is_held || node->has_other_disk)
             return NULL; /* A fault has already cost a disk, and a second one may cost messages. */
     }
     struct replace replace = { .op = op,
