@@ -12,8 +12,8 @@
 #define PAUSE_MS      20u
 #define ASKING_MS_MAX 30000u
 
-#define LOCK(client)                                                                               \
-    ((struct classic_request){ .code = 41,                                                         \
+#define LOCK(number, client)                                                                       \
+    ((struct classic_request){ .code = number,                                                     \
         .body = "{\"consumerGroup\":\"" TOPIC "\",\"clientId\":\"" client                          \
                 "\",\"mqSet\":[{\"topic\":\"" TOPIC "\",\"queueId\":0}]}" })
 
@@ -104,7 +104,7 @@ static bool close_behind_requests(struct parting *parting)
     run_ms(parting, SETTLE_MS);
     if (link->conn == NULL)
         return false;
-    sim_classic_link_call(link, LOCK("gone"), unread);
+    sim_classic_link_call(link, LOCK(41, "gone"), unread);
     run_ms(parting, LOOK_MS); /* The node keeps the first request, and the others stay unread. */
     sim_classic_link_call(link, about_queue(15, "1"), unread);
     sim_classic_link_call(
@@ -131,7 +131,8 @@ static bool reaches(struct parting *parting, int code, uint64_t least)
     return false;
 }
 
-static void take_steps(struct parting *parting)
+/* Returns true if the client that was gone has got its lock. */
+static bool take_steps(struct parting *parting)
 {
     struct sim_classic_ledger *ledger = parting->link.ledger;
     uint8_t body[BODY_BYTES];
@@ -139,16 +140,17 @@ static void take_steps(struct parting *parting)
     prng_fill(&parting->link.prng, body, sizeof(body));
     if (!ask(parting, send_of(body, sizeof(body))) || !ask(parting, about_queue(15, "0")) ||
         !ask(parting, about_queue(11, "0")) || !ask(parting, about_queue(30, "0")))
-        return;
+        return false;
     uint64_t end = parting->offset;
     if (!close_behind_requests(parting))
-        return;
+        return false;
     if (!reaches(parting, 14, 1))
         sim_classic_ledger_fail(ledger, "a commit just before the close is lost");
     else if (!reaches(parting, 30, end + 1))
         sim_classic_ledger_fail(ledger, "a one-way send just before the close is lost");
-    else if (ask(parting, LOCK("next")) && !parting->is_granted)
-        sim_classic_ledger_fail(ledger, "a client that was gone has got a lock");
+    else
+        return ask(parting, LOCK(41, "next")) && !parting->is_granted;
+    return false;
 }
 
 void sim_classic_close_run(
@@ -167,6 +169,9 @@ void sim_classic_close_run(
         return;
     }
     sim_classic_link_start(&parting.link, ledger, number, &handlers);
-    take_steps(&parting);
+    /* In rare runs a write succeeds just before the reset arrives. The node then reads on, and
+     * cannot know that the client is gone. A node that ignores the reset does so every time. */
+    if (take_steps(&parting) && ask(&parting, LOCK(42, "gone")) && take_steps(&parting))
+        sim_classic_ledger_fail(ledger, "a client that was gone has got a lock");
     sim_classic_link_stop(&parting.link);
 }
