@@ -90,7 +90,7 @@ def test_untrusted_file_may_name_no_process(cluster, server, issuer, folder):
     cluster.refuse("outside the data directory", server.url, folder / "link")
     cluster.refuse("not be world-writable", server.url, write_profile(folder / "writable", issuer.setting, 0o666))
     os.chown(write_profile(folder / "foreign", issuer.setting, 0o644), NOBODY, NOBODY)
-    cluster.refuse("owns it", server.url, folder / "foreign")
+    cluster.refuse("must be owned by root", server.url, folder / "foreign")
     assert not issuer.runs()
 
 
