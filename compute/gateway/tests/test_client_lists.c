@@ -101,6 +101,12 @@ Test(client_lists, a_grpc_producer_is_listed_until_its_goodbye)
     expect(1, TOPIC_CLIENTS_PRODUCERS, ORDERS, "");
 }
 
+static enum status name_no_member(UNUSED struct shard_id shard, struct shard_ask *op)
+{
+    op->answer = BYTES_NONE;
+    return STATUS_OK;
+}
+
 Test(client_lists, a_grpc_consumer_without_a_goodbye_is_offline_after_a_missed_heartbeat)
 {
     const struct classic_request connections = {
@@ -109,6 +115,7 @@ Test(client_lists, a_grpc_consumer_without_a_goodbye_is_offline_after_a_missed_h
     V2(HeartbeatRequest) request = V2_INIT(HEARTBEAT_REQUEST);
     struct asked asked;
 
+    fake_reads.on_ask = name_no_member;
     request.client_type = APACHE__ROCKETMQ__V2__CLIENT_TYPE__SIMPLE_CONSUMER;
     request.group = make_resource(&classic.r, "g");
     cr_expect_eq(classic_call(connections), 206);

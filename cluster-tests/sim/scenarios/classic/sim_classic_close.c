@@ -13,7 +13,7 @@
 #define ASKING_MS_MAX 30000u
 
 #define LOCK(number, client)                                                                       \
-    ((struct classic_request){ .code = number,                                                     \
+    ((struct classic_request){ .code = (number),                                                   \
         .body = "{\"consumerGroup\":\"" TOPIC "\",\"clientId\":\"" client                          \
                 "\",\"mqSet\":[{\"topic\":\"" TOPIC "\",\"queueId\":0}]}" })
 
