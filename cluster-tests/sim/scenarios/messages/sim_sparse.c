@@ -300,6 +300,7 @@ const char *sim_sparse_end(struct sim_sparse *sparse)
         if (ms >= HEALED_MS_MAX)
             sim_classic_ledger_fail(
                 &sparse->ledger, "after the heal, the run has no %s", missing(sparse));
+        sim_operator_replace(sparse->op); /* A node that has lost its disk blocks the upgrade. */
         wait_a_moment(world);
     }
     for (uint32_t i = 0; i < PULLERS; i++)
