@@ -253,9 +253,15 @@ enum status core_plan_take_due(struct shard_core *core, struct receive_work *wor
     core_plan_init(&plan, work, queue, group);
     for (uint32_t i = 0; i < count && core_plan_may_take(work) && look != LOOK_STOP; i++) {
         struct message_cursor cursor = core_plan_cursor(work, queue, due[i]->offset);
-        enum status status = core_find(core, queue, due[i]->offset, &cursor);
 
+        if (due[i]->offset >= group->retry_offset)
+            cursor.position = u64_max(cursor.position, group->retry_position);
+        enum status status = core_find(core, queue, due[i]->offset, &cursor);
         if (status == STATUS_AGAIN) {
+            if (work->op->head.wait.load_position == SHARD_NO_POSITION) {
+                group->retry_offset = due[i]->offset;
+                group->retry_position = cursor.position;
+            }
             core_plan_miss(core, work, queue, group, due[i]->offset, cursor.position);
             continue;
         }

@@ -105,6 +105,8 @@ struct consumption {
     /* Where the last fresh receive stopped: messages from `read_offset` on are in blocks from
      * `read_position` on. */
     uint64_t read_offset, read_position;
+    /* The same for the last retry that a receive waited for. A long walk may take several. */
+    uint64_t retry_offset, retry_position;
     /* A message that a receive passed over because its block was in no memory: the next receive
      * loads it first, unless another queue is about to need the same blocks. */
     bool is_cold;
