@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from bucket import Server
 from classic.case import Case, Traffic
 from harness import processes
 from harness.processes import BIN, ROOT
@@ -26,6 +27,8 @@ STEADY_SECONDS = 5  # A format that rose by itself would have done so by then.
 # A stopping compute node forwards requests for up to ten minutes by default. Clients refresh their routes every 30 s.
 SETTINGS = {"compute.linger-min": "5s", "compute.linger-idle": "2s", "compute.linger-max": "35s"}
 TOPIC = "both-protocols"
+SMALL_SEGMENTS = {"segment-bytes": "1MiB", "checkpoint-bytes": "256KiB", "cache-bytes": "1MiB", "storage.bucket-check": "1s"}
+COLD_MESSAGES = 1000
 
 
 class Bench(contextlib.AbstractContextManager):
@@ -139,23 +142,65 @@ class Rolling:
         time.sleep(STEADY_SECONDS)  # The load goes on in the new format.
 
 
+def start(cleanup, folder, release, new, settings):
+    """Starts 3 + 3 + 2 nodes of a release. Returns its programs, and the cluster as `running` and as `operator` of Rolling."""
+    old = Path(processes.run(ROOT / "cluster-tests/upgrade/release", release).strip())
+    running = Cluster.create(cleanup, folder / "cluster", Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tidemq-"))))
+    for program in (old / "tidectl", *old.glob("tidemq-*")):
+        shutil.copy(program, running.programs)
+    running.start(settings, "--replicated")
+    running.run("topic", "create", TOPIC)
+    operator = Cluster(running.folder, running.port_base)
+    operator.programs, operator.keys = new, running.keys
+    return old, running, operator
+
+
 # The next version is this source with a higher format, so that there is an upgrade even if the previous release has the same format.
 @pytest.mark.parametrize(("release", "new"), [
     pytest.param(os.environ.get("TIDE_BEFORE", "previous"), ROOT / "build-next/bin", id="previous", marks=pytest.mark.builds("next")),
     pytest.param(OLDEST, BIN, id="oldest")])
 def test_from(cleanup, folder, new_agent, release, new):
     """3 + 3 + 2 nodes are upgraded, rolled back and upgraded again. Only `finalize` raises the format, and no message is lost."""
-    old = Path(processes.run(ROOT / "cluster-tests/upgrade/release", release).strip())
-    running = Cluster.create(cleanup, folder / "cluster", Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tidemq-"))))
-    for program in (old / "tidectl", *old.glob("tidemq-*")):
-        shutil.copy(program, running.programs)
-    running.start(SETTINGS, "--replicated")
-    running.run("topic", "create", TOPIC)
-    operator = Cluster(running.folder, running.port_base)
-    operator.programs, operator.keys = new, running.keys
+    old, running, operator = start(cleanup, folder, release, new, SETTINGS)
     with applications(running, new_agent), Bench(operator) as bench:
         rolling = Rolling(running, operator, bench)
         rolling.forward_and_back(old)
         rolling.forward()
         rolling.finalize()
     assert len(operator.tail(operator.client("default", *running.keys), "demo", bench.count)) >= bench.count > 0
+
+
+def wait_until_dropped(cluster, more_than):
+    """Waits until the disks have dropped every uploaded segment, and returns the dropped bytes."""
+    def dropped():
+        status = cluster.query("bucket", "status")
+        return status["waitingBytes"] == 0 and status["uploadedBytes"] == status["droppedBytes"] > more_than and status["droppedBytes"]
+    return wait_until(dropped, lambda: cluster.query("bucket", "status"), 300)
+
+
+@pytest.mark.setup("bucket")
+def test_with_a_bucket(cleanup, folder, new_agent):
+    """Messages that only the bucket has survive an upgrade in which a storage node goes back once. Uploads continue afterwards."""
+    server = cleanup.enter_context(Server(folder / "data.s3"))
+    old, running, operator = start(cleanup, folder, "3af0d277", BIN, SETTINGS | SMALL_SEGMENTS)
+    client = operator.client("default", *running.keys)
+    running.run("topic", "create", "cold", "--queues", 1)
+    running.run("message", "send", "cold", "--count", COLD_MESSAGES, "--size", 8192)
+    stored = operator.tail(client, "cold", COLD_MESSAGES)
+    running.run("bucket", "set", server.url, "--credentials-file", server.credentials_file, "--keep-local", "0s", "--grace", "2s")
+    wait_until_dropped(running, 0)
+    with applications(running, new_agent), Bench(operator) as bench:
+        rolling = Rolling(running, operator, bench)
+        node = rolling.forward()[0]
+        rolling.replace(node, old)
+        operator.expect(5, node, "upgrade", "finalize")
+        assert operator.tail(client, "cold", COLD_MESSAGES) == stored
+        rolling.replace(node, BIN)
+        rolling.finalize()
+        before = operator.query("bucket", "status")["uploadedBytes"]
+        operator.run("message", "send", "cold", "--count", COLD_MESSAGES, "--size", 8192)
+    wait_until_dropped(operator, before)
+    found = operator.tail(client, "cold", 2 * COLD_MESSAGES)
+    assert len(found) == 2 * COLD_MESSAGES and found[:COLD_MESSAGES] == stored
+    assert len(operator.tail(client, "demo", bench.count)) >= bench.count > 0
+    assert [finding for finding in operator.findings() if finding["id"].startswith("bucket.")] == []
