@@ -5,6 +5,7 @@ Its arguments are the name server's address and the suffix of its names.
 import json
 import os
 import sys
+import threading
 import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
@@ -17,6 +18,7 @@ NAME_SERVER, SUFFIX = sys.argv[1:]
 CREATE_TOPIC, CLUSTER_INFO = 17, 106
 WAIT_SECONDS = 120  # This only ends a case that has failed.
 clients = []  # The library's threads use a client until the process ends.
+sending = threading.Lock()
 
 
 def see(key, value):
@@ -54,6 +56,12 @@ def started(client):
     return client
 
 
+def send(method, *arguments):
+    """The library fails a send at once if another thread holds the lock of its connections, so the cases take turns."""
+    with sending:
+        return method(*arguments)
+
+
 def message(name, body, tag=None, keys=None, **properties):
     made = Message(name)
     made.set_body(body)
@@ -84,7 +92,8 @@ def consume(name, count, expression="*", **kind):
 
 def fields():
     name = topic("fields", 1)
-    results = [producer.send_sync(message(name, "first é", "paid", "a b", city="杭州 = x")), producer.send_sync(message(name, "second"))]
+    results = [send(producer.send_sync, message(name, "first é", "paid", "a b", city="杭州 = x")),
+               send(producer.send_sync, message(name, "second"))]
     for result, got in zip(results, sorted(consume(name, 2), key=lambda got: got["offset"]), strict=True):
         key = f"fields.{result.offset}"
         see(f"{key}.status", result.status.name)
@@ -95,21 +104,21 @@ def fields():
 
 def compressed():
     name, body = topic("compressed", 1), "0123456789" * 5000
-    producer.send_sync(message(name, body))
+    send(producer.send_sync, message(name, body))
     see("compressed.is-equal", consume(name, 1)[0]["body"] == body.encode())
 
 
 def one_way_and_filter():
     name = topic("filter", 1)
     for number, tag in enumerate(("a", "b", None, "c", "a")):
-        producer.send_oneway(message(name, str(number), tag))
+        send(producer.send_oneway, message(name, str(number), tag))
     see("filter.bodies", sorted(got["body"] for got in consume(name, 3, "a || c")))
 
 
 def ordered():
     name = topic("ordered", 2)
     for number in range(8):
-        producer.send_orderly(message(name, str(number)), number % 2)
+        send(producer.send_orderly, message(name, str(number)), number % 2)
     got = consume(name, 8, orderly=True)
     for queue in range(2):
         see(f"ordered.queue-{queue}", [(one["offset"], one["body"]) for one in got if one["queue"] == queue])
@@ -119,7 +128,7 @@ def delayed():
     name = topic("delayed", 1)
     draft = message(name, "later")
     draft.set_delay_time_level(1)
-    see("delayed.status", producer.send_sync(draft).status.name)
+    see("delayed.status", send(producer.send_sync, draft).status.name)
     got, = consume(name, 1)
     see("delayed.message", (got["topic"], got["body"], got["offset"]))
     see("delayed.has-waited", got["age_ms"] >= 990)
@@ -132,14 +141,14 @@ def broadcast():
     consumer.subscribe(name, lambda received: got.append(received.body))
     started(consumer)
     # It starts at the queue's end, at a time that the program cannot see.
-    await_true("a broadcast", lambda: producer.send_sync(message(name, "news")) and got)
+    await_true("a broadcast", lambda: send(producer.send_sync, message(name, "news")) and got)
     see("broadcast.body", got[0])
 
 
 def pulled():
     name = topic("pulled", 1)
     for number in range(5):
-        producer.send_sync(message(name, str(number), "even" if number % 2 == 0 else "odd"))
+        send(producer.send_sync, message(name, str(number), "even" if number % 2 == 0 else "odd"))
     puller, got = started(PullConsumer(name)), []
     await_true("three pulled messages", lambda: got.extend((one.queue_offset, one.body) for one in puller.pull(name, "even", 2)) or got[2:])
     see("pulled.messages", got)
