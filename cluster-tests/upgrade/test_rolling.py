@@ -27,7 +27,6 @@ STEADY_SECONDS = 5  # A format that rose by itself would have done so by then.
 # A stopping compute node forwards requests for up to ten minutes by default. Clients refresh their routes every 30 s.
 SETTINGS = {"compute.linger-min": "5s", "compute.linger-idle": "2s", "compute.linger-max": "35s"}
 TOPIC = "both-protocols"
-SMALL_SEGMENTS = {"segment-bytes": "1MiB", "checkpoint-bytes": "256KiB", "cache-bytes": "1MiB", "storage.bucket-check": "1s"}
 COLD_MESSAGES = 1000
 
 
@@ -170,25 +169,29 @@ def test_from(cleanup, folder, new_agent, release, new):
     assert len(operator.tail(operator.client("default", *running.keys), "demo", bench.count)) >= bench.count > 0
 
 
-def wait_until_dropped(cluster, more_than):
-    """Waits until the disks have dropped every uploaded segment, and returns the dropped bytes."""
-    def dropped():
+def move_to_bucket(cluster, more_than):
+    """Waits until the disks have dropped all that was sent. Each new owner of a shard seals its segment, and has an empty cache."""
+    def is_dropped():
         status = cluster.query("bucket", "status")
-        return status["waitingBytes"] == 0 and status["uploadedBytes"] == status["droppedBytes"] > more_than and status["droppedBytes"]
-    return wait_until(dropped, lambda: cluster.query("bucket", "status"), 300)
+        return status["waitingBytes"] == 0 and status["uploadedBytes"] == status["droppedBytes"] > more_than
+
+    for name in cluster.names("compute"):
+        cluster.kill_node(name)
+        cluster.start_node(name)
+    wait_until(is_dropped, lambda: cluster.query("bucket", "status"), 180)
 
 
 @pytest.mark.setup("bucket")
 def test_with_a_bucket(cleanup, folder, new_agent):
     """Messages that only the bucket has survive an upgrade in which a storage node goes back once. Uploads continue afterwards."""
     server = cleanup.enter_context(Server(folder / "data.s3"))
-    old, running, operator = start(cleanup, folder, "3af0d277", BIN, SETTINGS | SMALL_SEGMENTS)
+    old, running, operator = start(cleanup, folder, "3af0d277", BIN, SETTINGS | {"storage.bucket-check": "1s"})
     client = operator.client("default", *running.keys)
     running.run("topic", "create", "cold", "--queues", 1)
     running.run("message", "send", "cold", "--count", COLD_MESSAGES, "--size", 8192)
     stored = operator.tail(client, "cold", COLD_MESSAGES)
     running.run("bucket", "set", server.url, "--credentials-file", server.credentials_file, "--keep-local", "0s", "--grace", "2s")
-    wait_until_dropped(running, 0)
+    move_to_bucket(running, 0)
     with applications(running, new_agent), Bench(operator) as bench:
         rolling = Rolling(running, operator, bench)
         node = rolling.forward()[0]
@@ -199,7 +202,7 @@ def test_with_a_bucket(cleanup, folder, new_agent):
         rolling.finalize()
         before = operator.query("bucket", "status")["uploadedBytes"]
         operator.run("message", "send", "cold", "--count", COLD_MESSAGES, "--size", 8192)
-    wait_until_dropped(operator, before)
+    move_to_bucket(operator, before)
     found = operator.tail(client, "cold", 2 * COLD_MESSAGES)
     assert len(found) == 2 * COLD_MESSAGES and found[:COLD_MESSAGES] == stored
     assert len(operator.tail(client, "demo", bench.count)) >= bench.count > 0
