@@ -43,7 +43,7 @@ struct shard_op *shard_op_leave(struct shard_waiter *waiter)
     ASSERT_IF(waiter->state == WAITER_PARKED, op->shard->ops.pull_count > 0);
     if (waiter->state == WAITER_PACED)
         shard_pace_leave(op->shard->options.pace, waiter);
-    else
+    else /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): its state names its list */
         DL_DELETE(op->shard->ops.waiters[waiter->state], waiter);
     if (waiter->state == WAITER_PARKED) {
         op->shard->ops.pull_count--;
