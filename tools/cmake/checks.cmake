@@ -13,6 +13,7 @@ if(TIDE_PRESET_TESTS STREQUAL "dev")
     tide_check(analyze-recent LABELS lint COMMAND "${lint}/analyze" --deep 60 "${CMAKE_BINARY_DIR}")
     tide_check(analyze-deep LABELS lint slow COMMAND "${lint}/analyze" "${CMAKE_BINARY_DIR}")
     set_tests_properties(analyze analyze-recent analyze-deep PROPERTIES RESOURCE_LOCK analyze)
+    set_tests_properties(analyze PROPERTIES TIMEOUT 3600) # With an empty cache, it reads every file while other tests run.
 
     tide_check(instructions LABELS cost merge COMMAND cluster-tests/perf/instructions --build "${CMAKE_BINARY_DIR}")
     tide_check(model-checked LABELS model merge COMMAND cluster-tests/model/checked)
