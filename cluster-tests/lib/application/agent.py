@@ -31,6 +31,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 BUILT = Path(__file__).resolve().parents[3] / "build/clients"
+START_SECONDS = 180  # The first command also loads the client library, which can take a JVM minutes beside other tests.
 
 
 def now_us():
@@ -96,7 +97,7 @@ class Agent:
             self.process.stdin.write(" ".join([number, *map(str, words)]).encode() + b"\n")  # whole: shorter than PIPE_BUF
         except BrokenPipeError:
             answer.put(None)
-        said = answer.get(timeout=timeout)
+        said = answer.get(timeout=timeout + START_SECONDS if timeout and number == "1" else timeout)
         if said is None:
             raise Ended(f"its process ended with {self.process.wait()}: see {self.folder}")
         return Answer(said[0] == "ok", said[1:], t0, now_us())
