@@ -76,5 +76,6 @@ class Clients:
                          (not errors, f"{name}: {len(errors)} errors {errors[:3] or ''}"),
                          (out_of_order(events) == 0, f"{name}: each queue has the order of the sends")]
         # Java tries a send once here. Go takes the number of attempts from the server, and logs each that fails.
-        verdicts.append((log != "" and "failed to send" not in log, f"go: {log.count('failed to send')} sends were tried again"))
+        retries = log.count("failed to send message")
+        verdicts.append((log != "" and retries == 0, f"go: {retries} sends were tried again"))
         return verdicts
