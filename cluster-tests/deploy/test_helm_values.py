@@ -173,7 +173,8 @@ def test_all_values_together(api_server):
     assert "data" not in objects["Secret/mq-console"]
     rules = [rule for name, item in objects.items() if name.startswith("NetworkPolicy") for rule in item["spec"]["ingress"]]
     assert {port["port"] for rule in rules if "from" not in rule for port in rule["ports"]} == {8081, 9703}
-    assert not [rule for rule in rules if {"port": 9700, "protocol": "TCP"} in rule.get("ports", [])]
+    raft = {"port": 9700, "protocol": "TCP"}
+    assert [rule["from"] for rule in rules if raft in rule.get("ports", [])] == [EVERYTHING["networkPolicy.operators"]]
 
 
 def test_other_volumes_need_a_new_statefulset(api_server):
