@@ -23,8 +23,10 @@ def await_sends(cluster):
     send(cluster, 100)
 
 
-def assert_only_sends_stop(cluster, ballasts):
+def assert_only_sends_stop(cluster, disks):
     """Sends are refused with the reason, and resume when the space returns. Receives go on, and no storage node ends."""
+    # A node with these disks refuses sends below about 180 MiB, so the messages themselves take the last space.
+    ballasts = [leave_free(data, 256) for data in disks]
     pids = list(map(cluster.pid, cluster.names("storage")))
     processes.assert_ends(fill(cluster, 400), 0, "(?i)storage is full")
     assert len(receive(cluster, 100)) == 100

@@ -27,5 +27,5 @@ def test_three_full_disks_stop_only_sends(new_cluster):
     cluster = start(new_cluster, "--replicated")
     disks = [cluster.limit_disk(node, "512M") for node in cluster.names("storage")]
     await_sends(cluster)
-    assert_only_sends_stop(cluster, [leave_free(data, 160) for data in disks])
+    assert_only_sends_stop(cluster, disks)
     assert " log.full " in compute_logs(cluster)
