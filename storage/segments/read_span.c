@@ -29,8 +29,9 @@ static void evict(struct read_spans *spans, uint64_t bytes_max)
     while (spans->used.total > bytes_max) {
         uint64_t largest = fair_ledger_largest(&spans->used)->tenant;
 
-        for (span = spans->all; span->bytes == NULL || span->instance != largest;)
+        for (span = spans->all; span != NULL && (span->bytes == NULL || span->instance != largest);)
             span = span->next;
+        ASSERT(span != NULL); /* The ledger counts only the spans of this list that have bytes. */
         drop(spans, span);
     }
 }
