@@ -155,8 +155,9 @@ def ring(nodes: list[Node]) -> Fault:
     return firewall(f"a ring of majorities: {names(nodes)}", rules)
 
 
-# A reset can close only the server's end of a new connection. Java then waits for the server's first frame until its keepalive at 300 s.
-JAVA_AFTER_RESETS = {"java": 330.0}
+# A reset can close only the server's end of a new connection. Java reconnects after two heartbeats have timed out,
+# but at most once in 30 s.
+JAVA_AFTER_RESETS = {"java": 75.0}
 
 
 def resets(percent: int) -> Fault:

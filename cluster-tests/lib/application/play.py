@@ -22,7 +22,7 @@ HAS_PUSH = ("java", "go", "python", "node", "cpp")
 HAS_HIDE = HAS_PUSH
 HAS_RECALL = ("java", "go", "python", "node", "cpp")
 HAS_UNKNOWN = ("java", "go", "python", "node", "rust")
-ENDS_TWICE = ("java", "python", "node", "cpp")
+ENDS_TWICE = ("go", "java", "python", "node", "cpp")
 KEEPS_ITS_STREAM = ("java", "node", "cpp")
 WHOLE_SECONDS = ("python", "rust")
 
