@@ -203,18 +203,18 @@ def test_filling_disks_add_a_pod(mq):
     local = mq.cluster.query("dev", "status")["provisioner"]
     os.kill(local, signal.SIGSTOP)  # It would add the node itself.
     mq.cleanup.callback(os.kill, local, signal.SIGKILL)
-    mq.node_flags = ["--disk-bytes=256MiB", "--volume-bytes=32MiB"]
+    mq.node_flags = ["--disk-bytes=320MiB", "--volume-bytes=32MiB"]
     mq.upgrade({"storage.maxReplicas": 4})
     mq.start_provisioners()
     mq.until_exactly(0, 1, 2)
     mq.fill()
 
-    def has_grown():
+    def are_half_used():
         body = mq.kubernetes.data / "body"
         body.write_bytes(os.urandom(2 << 20))
         mq.cluster.run("message", "send", "orders", "--instance", "shop", "--file", body)
-        return "mq-storage-3" in mq.pods("storage")
-    mq.until(has_grown, 240)
+        return all(node["blockBytes"] >= node["freeBytes"] for node in mq.members().values())
+    mq.until(are_half_used, 240)  # Further sends could fill the disks before the forecast has enough samples.
     mq.until_exactly(0, 1, 2, 3)
     mq.upgrade({"storage.maxReplicas": 3})
     mq.until_exactly(0, 1, 2)
