@@ -15,14 +15,28 @@
 
 /* ---- the age --------------------------------------------------------------------------------- */
 
+/* A replay is left out, unless a reset has skipped messages that have not expired yet. Those are
+ * counted already, but the operator now wants them delivered, and needs the warning. */
+static uint64_t first_unfinished(const struct shard_core *core, const struct consumption *group)
+{
+    uint64_t committed = consumption_committed(group);
+
+    if (committed >= group->settled)
+        return committed;
+    const struct account *account =
+        account_find(&core->state.accounts, group->queue->topic, group->group);
+    bool has_skipped = account != NULL && account->by[LOSS_RESET].count > 0 &&
+                       account->by[LOSS_RESET].last_ms >= shard_core_expired_ms(core);
+    return has_skipped ? committed : group->settled;
+}
+
 /* Finds when the group's oldest unfinished message was stored, or 0 if there is none. AGAIN: the
  * block at walk->position is needed, and *time_ms is the earliest that it can be. */
 static enum status date(struct shard_core *core, struct consumption *group,
     struct message_walk *walk, uint64_t *time_ms)
 {
     const struct shard_queue *queue = group->queue;
-    uint64_t offset =
-        u64_max(consumption_committed(group), u64_max(group->settled, queue->min_offset));
+    uint64_t offset = u64_max(first_unfinished(core, group), queue->min_offset);
     struct record_message message;
 
     *time_ms = 0;

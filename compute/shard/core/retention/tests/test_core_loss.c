@@ -216,6 +216,22 @@ Test(core_loss, a_replay_and_a_new_group_lose_nothing)
     cr_expect_eq(lost(LOSS_RETENTION).count + lost(LOSS_RESET).count, 0);
 }
 
+Test(core_loss, skipped_messages_age_again_after_a_reset_back_to_them)
+{
+    send(3);
+    cr_assert_eq(receive().offset, 0);
+    reset_to(GROUP_TO_LATEST);
+    classic_wait(&test, RETENTION_MS / 2);
+    cr_expect_eq(unread_ms(0), 0);
+    reset_to(GROUP_TO_EARLIEST);
+    fail_over();
+    cr_expect_eq(unread_ms(0), RETENTION_MS / 2);
+    classic_wait(&test, RETENTION_MS);
+    cr_expect_eq(unread_ms(0), 0);
+    trim(core->next_position);
+    cr_expect(lost(LOSS_RESET).count == 3 && lost(LOSS_RETENTION).count == 0);
+}
+
 Test(core_loss, a_reset_counts_the_open_delivery_of_an_expired_message)
 {
     send(3);
