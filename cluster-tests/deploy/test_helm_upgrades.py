@@ -289,6 +289,18 @@ def to_fewer_pods(mq: Installation) -> None:
     assert sorted(mq.restarted) == ["mq-meta-1", "mq-meta-2"], mq.restarted
 
 
+def with_the_statefulsets_applied_late(mq: Installation) -> None:
+    mq.install(*SHORT_PAUSES)
+    for template in ("upgrade", "nodes"):
+        manifest = mq.control.data / f"{mq.namespace}.{template}.yaml"
+        manifest.write_text(mq.run("helm", "template", "mq", str(CHART), "--set=image.tag=next,apiServer=127.0.0.1:443", *SHORT_PAUSES,
+                                   f"--show-only=templates/{template}.yaml"))
+        mq.run("kubectl", "apply", "-f", str(manifest))
+        if template == "upgrade":
+            mq.await_standstill("does not have the values of this release yet", [])
+    mq.await_end("next")
+
+
 def with_autoscaling(mq: Installation) -> None:
     mq.install(*SHORT_PAUSES, "--set=autoscaling.enabled=true,autoscaling.maxReplicas=3", pod_count=7)
     mq.run("kubectl", "scale", "statefulset/mq-compute", "--replicas=3")
@@ -316,7 +328,7 @@ def failure_of(control: ControlPlane, scenario: Callable[[Installation], None]) 
 def test_scenarios(api_server, tools):
     """The scenarios mostly wait, so all run at the same time, each in a namespace of its own."""
     scenarios = [from_the_earlier_chart, while_pods_stay_down, as_the_repair_of_a_lost_quorum, to_a_bad_image_and_back,
-                 in_zones_twice_with_killed_upgrades, within_the_disruption_budget, to_fewer_pods]
+                 in_zones_twice_with_killed_upgrades, within_the_disruption_budget, to_fewer_pods, with_the_statefulsets_applied_late]
     if tools == OLDEST_TOOLS:
         allowed = re.search(r'^kubeVersion: ">=(\d+\.\d+)', (CHART / "Chart.yaml").read_text(), re.M)[1]
         assert api_server.api("GET", "version")["gitVersion"].startswith(f"v{allowed}.")

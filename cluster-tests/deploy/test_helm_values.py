@@ -141,7 +141,7 @@ def test_single_values():
 
 
 def test_old_images_get_no_new_flags():
-    assert not re.search("--(console-|password-secret|https|release|operator-secret)", render({"image.tag": "0.20.1"}))
+    assert not re.search("--(console-|password-secret|https|release|operator-secret|checksum)", render({"image.tag": "0.20.1"}))
     assert re.search(r"name: upgrade\s+image: \S+tidectl:(?!0\.12)", render({"image.tag": "0.12.0"}))
 
 

@@ -120,6 +120,8 @@ static struct pod_step plan_ready(const struct pod_view *view)
 struct pod_step pod_upgrade_plan(const struct pod_view *view)
 {
     for (unsigned i = 0; i < view->set_count; i++) {
+        if (view->sets[i].lacks_change)
+            return wait_for(view->sets[i].name, "does not have the values of this release yet");
         if (view->sets[i].revision[0] == 0)
             return wait_for(view->sets[i].name, "has a change that its controller has not seen");
     }

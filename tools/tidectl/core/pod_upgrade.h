@@ -35,6 +35,7 @@ struct pod_set {
     enum pod_role role;
     uint32_t replica_count;
     uint64_t pause_ms;
+    bool lacks_change;             /* Helm has not applied the awaited change to it yet */
     char revision[POD_NAME_BYTES]; /* empty: the controller has not seen the latest change yet */
 };
 

@@ -18,6 +18,7 @@ struct upgrade {
     struct admin *admin;
     struct kubernetes_server server;
     const struct admin_flag_value *set_names;
+    const char *checksum;     /* NULL: any */
     struct pod_view view;     /* the last look that succeeded */
     char printed[LINE_BYTES]; /* the last line, which is not repeated */
 };
@@ -28,6 +29,8 @@ const struct admin_flag cmd_container_upgrade_flags[] = {
     ADMIN_FLAG(TEXT, "kubernetes", "HOST:PORT", "Kubernetes API server"),
     ADMIN_FLAG(
         TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
+    ADMIN_FLAG(TEXT, "checksum", "TEXT",
+        "first wait until each StatefulSet has this annotation tidemq/checksum"),
     ADMIN_FLAG(BOOL, "follow", "", "keep running, and roll out later changes too"),
     { 0 },
 };
@@ -65,6 +68,8 @@ static int set_read(struct upgrade *upgrade, const char *name, struct pod_set *o
     int code = get(upgrade, name, "apis/apps/v1", path, &json);
     if (code == ADMIN_DONE && !pod_json_read_set(json, name, out))
         code = tool_fail(ADMIN_USAGE, name, NULL, "this is not a StatefulSet of the TideMQ chart");
+    out->lacks_change =
+        upgrade->checksum != NULL && strcmp(pod_json_set_checksum(json), upgrade->checksum) != 0;
     json_release(json);
     return code;
 }
@@ -235,7 +240,8 @@ int cmd_container_upgrade(struct admin *admin, const struct admin_args *args)
     struct upgrade upgrade = { .admin = admin,
         .server = { admin_args_text(args, "kubernetes", NULL),
             admin_args_text(args, "account", NULL) },
-        .set_names = admin_args_value(args, "statefulset") };
+        .set_names = admin_args_value(args, "statefulset"),
+        .checksum = admin_args_text(args, "checksum", NULL) };
     const bool follows = admin_args_has(args, "follow");
     bool is_done = false;
     int code = flags_check(&upgrade);

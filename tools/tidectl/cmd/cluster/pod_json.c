@@ -54,6 +54,12 @@ bool pod_json_read_set(const struct json_value *json, const char *name, struct p
     return false;
 }
 
+const char *pod_json_set_checksum(const struct json_value *json)
+{
+    return json_get_text(
+        json_get(json_get(json, "metadata"), "annotations"), "tidemq/checksum", "");
+}
+
 bool pod_json_read_pod(const struct json_value *json, const struct pod_view *view, struct pod *out)
 {
     const struct json_value *metadata = json_get(json, "metadata");

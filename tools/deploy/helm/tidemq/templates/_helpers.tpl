@@ -62,6 +62,11 @@ annotations:
 {{- include "tidemq.texts" (concat (list $.Values.commonLabels $.Values.podLabels) (slice . 2) (list $own)) }}
 {{- end }}
 
+{{/* The checksum of all StatefulSets, without the annotation that carries it. */}}
+{{- define "tidemq.nodesChecksum" -}}
+{{- include (print .Template.BasePath "/nodes.yaml") (set (omit . "isForChecksum") "isForChecksum" true) | sha256sum }}
+{{- end }}
+
 {{/* Not empty if image.tag is a version whose programs lack the flags for the console's Secret and all that came with them. */}}
 {{- define "tidemq.isOldImage" -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion | trimPrefix "v" }}

@@ -5,6 +5,8 @@
 {{- $ssoSecret := (.Values.sso | default dict).caSecret }}
 {{- $bucketVolume := include "tidemq.bucketVolume" . }}
 {{- $passphraseSecret := (.Values.bucket | default dict).passphraseSecret }}
+{{- $stamp := dict }}
+{{- if not .isForChecksum }}{{ $stamp = dict "tidemq/checksum" (include "tidemq.nodesChecksum" .) }}{{ end }}
 {{- $ports := dict "meta" (dict "raft" 9700 "rpc" 9701 "http" 9702) "storage" (dict "rpc" 9711 "http" 9712) "compute" (dict "grpc" 8081 "namesrv" 9876 "remoting" 8080 "vip" 8079 "rpc" 9721 "http" 5557) }}
 {{- range $role := list "meta" "storage" "compute" }}
 {{- $values := index $.Values $role }}
@@ -20,7 +22,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "tidemq.metadata" (list $ $set $role (include "tidemq.setAnnotations" (list $ $one) | fromYaml)) | nindent 2 }}
+  {{- include "tidemq.metadata" (list $ $set $role (include "tidemq.setAnnotations" (list $ $one) | fromYaml) $stamp) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-{{ $role }}
   {{- if and $isCompute $.Values.autoscaling.enabled }}

@@ -48,7 +48,7 @@ spec:
       {{- include "tidemq.selector" . | nindent 6 }}
       app.kubernetes.io/component: upgrade
   template:
-    {{- $nodes := include (print .Template.BasePath "/nodes.yaml") . | sha256sum }}
+    {{- $nodes := include "tidemq.nodesChecksum" . }}
     {{- include "tidemq.toolPod" (list . "upgrade" (dict "checksum/nodes" $nodes "kubectl.kubernetes.io/default-container" "upgrade")) | nindent 4 }}
       serviceAccountName: {{ $name }}
       initContainers:
@@ -56,6 +56,10 @@ spec:
           {{- /* An image from before 0.13.0 lacks the command. */}}
           {{- $lacksCommand := regexMatch `^v?0\.([0-9]|1[0-2])\.` (.Values.image.tag | default "") }}
           {{- include "tidemq.upgradeContainer" (list . (ternary .Chart.AppVersion "" $lacksCommand)) | nindent 10 }}
+            {{- /* Helm and Argo CD apply this Deployment before the StatefulSets, so its pod can start before they have changed. */}}
+            {{- if not (include "tidemq.isOldImage" .) }}
+            - --checksum={{ $nodes }}
+            {{- end }}
         {{- if $bucket.url }}
         # Every storage node tests the bucket, so this runs when all of them have the credentials.
         - name: bucket
