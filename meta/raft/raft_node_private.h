@@ -8,7 +8,10 @@
 
 #define RAFT_NODE_INFLIGHT_MAX 256
 
-#define RAFT_NODE_INSTALL_MS 60000
+/* libraft asks for a snapshot to be sent after each heartbeat that the voter rejects. If the leader
+ * takes a newer snapshot in between, it ignores those rejections until this timeout. A duplicate
+ * does not disturb a running installation, so the timeout can be short. */
+#define RAFT_NODE_INSTALL_MS 1000
 
 enum raft_node_phase {
     OPENING,

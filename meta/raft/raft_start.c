@@ -49,7 +49,8 @@ static void raft_set_up(struct raft_node *node)
     raft_set_pre_vote(&node->raft, true);
     raft_set_election_timeout(&node->raft, node->options.election_ms);
     raft_set_heartbeat_timeout(&node->raft, raft_node_heartbeat_ms(node));
-    raft_set_install_snapshot_timeout(&node->raft, RAFT_NODE_INSTALL_MS);
+    raft_set_install_snapshot_timeout(
+        &node->raft, BUG(node->env, snapshot_not_sent_again) ? 60000 : RAFT_NODE_INSTALL_MS);
     raft_set_max_inflight_entries(&node->raft, RAFT_NODE_INFLIGHT_MAX);
     node->check = (struct raft_check){ .id = node->options.id,
         .is_sole_voter = node->is_sole_voter,

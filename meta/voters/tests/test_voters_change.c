@@ -111,6 +111,35 @@ static void end(struct voters_fixture *fixture)
     voters_fixture_destroy(fixture);
 }
 
+/* Moves the first voter's log beyond all that it holds now. */
+static void outrun(struct voters_fixture *fixture)
+{
+    uint64_t index = raft_node_status(raft_of(fixture, 0)).commit_index;
+
+    work(fixture, 400);
+    metadata_node_checkpoint(fixture->ones[0].voter, 0);
+    UNTIL(fixture, raft_log_first(&raft_of(fixture, 0)->log) > index + 1);
+}
+
+/* The leader still keeps the first snapshot, which is too old for the second newcomer. */
+Test(members, two_join_by_different_snapshots)
+{
+    struct voters_fixture *fixture = alone();
+
+    outrun(fixture);
+    join(fixture, 1);
+    outrun(fixture);
+    voters_fixture_start(fixture, 2);
+    run_for(fixture, 1);
+    work(fixture, 20);
+    run_for(fixture, 1);
+    metadata_node_checkpoint(fixture->ones[0].voter, 0); /* see RAFT_NODE_INSTALL_MS */
+    UNTIL(fixture, is_ready(fixture, 2));
+    cr_assert_eq(raft_of(fixture, 2)->install_count, 1);
+    UNTIL(fixture, voter_count(fixture) == 3);
+    end(fixture);
+}
+
 Test(members, one_joins_by_the_log_and_one_by_a_snapshot)
 {
     struct voters_fixture *fixture = alone();
@@ -118,9 +147,7 @@ Test(members, one_joins_by_the_log_and_one_by_a_snapshot)
     join(fixture, 1);
     run_for(fixture, 3);
     cr_assert_eq(voter_count(fixture), 1, "two voters would survive less than one");
-    work(fixture, 400);
-    metadata_node_checkpoint(fixture->ones[0].voter, 0);
-    UNTIL(fixture, raft_log_first(&raft_of(fixture, 0)->log) > 1);
+    outrun(fixture);
     join(fixture, 2);
     cr_assert_eq(raft_of(fixture, 1)->install_count, 0);
     cr_assert_eq(raft_of(fixture, 2)->install_count, 1);
