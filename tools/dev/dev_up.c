@@ -211,12 +211,15 @@ static void say_open(struct admin *admin, const struct dev_cluster *cluster)
         admin_note(admin, "insecure                no credentials are required");
 }
 
-static void say_held(struct admin *admin, const struct dev_cluster *cluster)
+static void say_held(struct up *up)
 {
+    const struct dev_cluster *cluster = &up->cluster;
+
     for (const struct dev_node *node = cluster->nodes; node < cluster->nodes + cluster->node_count;
         node++) {
-        if (node->is_held && !dev_node_is_elastic(cluster, node))
-            admin_note(admin, "WARNING: %s is stopped. `tidectl dev start %s` starts it.",
+        if (node->is_held && !dev_node_is_elastic(cluster, node) &&
+            !dev_first_is_removed(&up->first, node))
+            admin_note(up->admin, "WARNING: %s is stopped. `tidectl dev start %s` starts it.",
                 node->name, node->name);
     }
 }
@@ -249,7 +252,7 @@ static int join(struct up *up, int pid)
         "already running         the supervisor is process %" PRIu64
         "; `tidectl dev down` stops the cluster",
         keeper);
-    say_held(up->admin, cluster);
+    say_held(up);
     say_open(up->admin, cluster);
     return ADMIN_DONE;
 }
