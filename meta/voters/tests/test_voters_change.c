@@ -140,6 +140,28 @@ Test(members, two_join_by_different_snapshots)
     end(fixture);
 }
 
+/* The leader offers the snapshot again several times while the newcomer installs it. */
+Test(members, an_installation_outlasts_the_install_timeout)
+{
+    struct voters_fixture *fixture = alone();
+
+    join(fixture, 1);
+    outrun(fixture);
+    voters_fixture_start(fixture, 2);
+    UNTIL(fixture, raft_of(fixture, 2) != NULL && raft_of(fixture, 2)->is_installing);
+    env_sim_disk_hang(fixture->ones[2].node, true);
+    for (unsigned i = 0; i < 3; i++) {
+        run_for(fixture, 1 + RAFT_NODE_INSTALL_MS / 1000);
+        work(fixture, 5);
+    }
+    cr_assert(raft_of(fixture, 2)->is_installing);
+    env_sim_disk_hang(fixture->ones[2].node, false);
+    UNTIL(fixture, is_ready(fixture, 2));
+    cr_assert_eq(raft_of(fixture, 2)->install_count, 1);
+    UNTIL(fixture, voter_count(fixture) == 3);
+    end(fixture);
+}
+
 Test(members, one_joins_by_the_log_and_one_by_a_snapshot)
 {
     struct voters_fixture *fixture = alone();
