@@ -53,8 +53,10 @@ add("chaos", "chaos/run full-load", "slow alone", "chaos-load")
 add("chaos", "chaos/gaps", "slow alone")
 add("chaos", "chaos/soak", full="100 400000")  # 100 kills under 400,000 messages
 
-for kind in ("systemd", "images", "dev-image", "compose", "provisioner", "fresh"):
+for kind in ("systemd", "images", "dev-image", "compose", "provisioner"):
     add("deploy", f"deploy/{kind}", "alone", f"deploy-{kind}")
+for suite in ("bookworm", "trixie"):
+    add("deploy", f"deploy/fresh {suite}", "alone", f"deploy-fresh/{suite}")
 for processor in ("amd64", "arm64"):
     add("deploy", f"deploy/portable {processor}", "alone", f"deploy-portable-{processor}")
 

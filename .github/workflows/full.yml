@@ -20,7 +20,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        job: [bugs, code, sim, clients, messages, tenancy, operations, mirror, hosts, chaos-1, chaos-2, soak, install, deploy]
+        job: [bugs, analyze, code, sim, clients, messages, tenancy, operations, mirror, hosts, chaos-1, chaos-2, soak,
+              debian-12, debian-13, install, deploy]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -17,6 +17,7 @@ RUN_LABELS = {"short", "merge", "slow", "brief", "bench"}
 # The parts of the full run. A test belongs to the first job that matches it. .github/workflows/full.yml repeats the names.
 JOBS = {
     "bugs": "bugs",
+    "analyze": "analyze-deep",
     "code": "build lint unit cost model fuzz asan coverage",
     "sim": "sim",
     "clients": "clients classic differential tools harness",
@@ -28,7 +29,9 @@ JOBS = {
     "chaos-1": "chaos-part-[1-4]",
     "chaos-2": "chaos-part-[5-8] chaos-upgrade-oldest",
     "soak": "chaos",
-    "install": "deploy-fresh deploy-portable-*",
+    "debian-12": "deploy-fresh/bookworm",
+    "debian-13": "deploy-fresh/trixie",
+    "install": "deploy-portable-*",
     "deploy": "deploy",
 }
 
