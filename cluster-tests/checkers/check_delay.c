@@ -135,6 +135,7 @@ static void in_order(struct check *check)
             end++;
         if (!has_waited(check, at, &message))
             continue;
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): no place is NULL */
         if (latest.place == NULL || latest.place->topic != at->topic ||
             latest.place->queue != at->queue)
             latest = (struct waited){ .place = at };

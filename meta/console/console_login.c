@@ -100,6 +100,7 @@ static struct console_credential credential_find(
                                                                     : CLUSTER_ROLE_OPERATOR;
         return (struct console_credential){ .secret = bytes_from_text(console->password) };
     }
+    /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): `name` is an array */
     if (strncmp(out->name, API_KEY_ACTOR, strlen(API_KEY_ACTOR)) == 0)
         return key_find(console, bytes_after(name, strlen(API_KEY_ACTOR)), found, out);
     if (name.size_bytes == 0 ||

@@ -60,7 +60,7 @@ static bool wants_read(const struct mirror_flow *flow)
 
 static void turn_leave(struct mirror_flow *flow)
 {
-    if (flow->turns != NULL)
+    if (flow->turns != NULL) /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): its list */
         DL_DELETE2(*flow->turns, flow, turn_prev, turn_next);
     flow->turns = NULL;
 }

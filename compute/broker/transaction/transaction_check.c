@@ -284,10 +284,11 @@ static void errand_end(struct errand *errand)
         if (next != NULL)
             env_timer_after_ms(broker->env, &next->timer, 0, errand_on_turn);
     }
-    if (errand->tour != NULL)
+    if (errand->tour != NULL) {
         errand->tour->is_busy = false;
-    if (errand->greets_on && producer_is_open(errand->producer))
-        greet(errand->producer, errand->watch, errand->tour);
+        if (errand->greets_on && producer_is_open(errand->producer))
+            greet(errand->producer, errand->watch, errand->tour);
+    }
     errand->watch->errand_count--;
     errand->producer->errand_count--;
     producer_settle(errand->producer);
