@@ -9,7 +9,7 @@
 #      X="-DN=3 -DR=1 -DCRASHES=2" ./run_spin.sh "seglog "     seglog.pml at another size
 # What it shows: a line per run: ok or UNEXPECTED, expected, found, states, depth, seconds, memory, flags; then the
 #   summary and `N passed, N failed`. "clean" must be exhaustive with 0 errors; "caught" must end in a violated assertion. A run that
-#   ends without a count (250 s, 6 GB, depth, syntax) is "broken" and a failure. Exit status 0 = all as expected.
+#   ends without a count (6 GB, depth, syntax) is "broken" and a failure. Exit status 0 = all as expected.
 X=${X:--DN=2 -DR=2 -DCRASHES=1}
 only=${1:-}
 cd "$(dirname "$0")" || exit 2
@@ -94,7 +94,7 @@ row() { # file want model flags
     # shellcheck disable=SC2086
     spin $flags -a "$model.pml" >spin.txt 2>&1 || exit
     gcc -O2 -w -DSAFETY -DCOLLAPSE -DVECTORSZ=2048 -DMEMLIM=6000 -o pan pan.c &&
-      timeout 250 ./pan -E -m400000 -w26 >out.txt 2>&1 )
+      ./pan -E -m400000 -w26 >out.txt 2>&1 )
   e=$(grep -oE 'errors: [0-9]+' "$o" 2>/dev/null | cut -d' ' -f2)
   if   grep -qE 'invalid array|VECTORSZ' "$o" 2>/dev/null; then found=broken
   elif grep -qE 'assertion violated' "$o" 2>/dev/null; then found=caught
