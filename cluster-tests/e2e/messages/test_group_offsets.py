@@ -46,5 +46,5 @@ def test_show_without_compute_nodes(cluster):
     cluster.run("group", "reset", "demo-group", "--topic", "demo", "--to", "earliest")
     cluster.kill_node("compute-1")
     cluster.kill_node("compute-2")
-    cluster.expect(0, "output is incomplete", "group", "show", "demo-group", "--timeout", "5s")
+    cluster.expect(0, "(?s)Dead letters: unknown.*output is incomplete", "group", "show", "demo-group", "--timeout", "5s")
     cluster.expect(3, "output is incomplete", "group", "show", "demo-group", "--lag", "--timeout", "5s")

@@ -215,6 +215,20 @@ static void print_assignments(struct admin *admin, const struct json_value *obje
         printf("\ngRPC and POP consumers hold no queues. They share all queues of their topics.\n");
 }
 
+/* A shard that did not respond may have more dead letters. */
+static void print_dead_letters(const struct json_value *object, bool is_complete)
+{
+    uint64_t dead_count = json_get_u64(object, "deadLetters", 0);
+    uint64_t unhandled_count = json_get_u64(object, "unhandledDeadLetters", dead_count);
+
+    if (!is_complete && dead_count == 0)
+        printf("\nDead letters: unknown\n");
+    else
+        printf("\nDead letters: %s%" PRIu64 "\n", is_complete ? "" : "at least ", dead_count);
+    if (unhandled_count < dead_count)
+        printf("Unhandled dead letters: %" PRIu64 "\n", unhandled_count);
+}
+
 /* Each loss is one line, so that a search of the output finds it with its topic. */
 static void print_losses(const struct json_value *object)
 {
@@ -306,11 +320,7 @@ static void print_group(
         printf("\n");
         tool_print_table(admin, queue_columns, json_get(json_at(topics, i), "queues"));
     }
-    uint64_t dead_count = json_get_u64(object, "deadLetters", 0);
-    uint64_t unhandled_count = json_get_u64(object, "unhandledDeadLetters", dead_count);
-    printf("\nDead letters: %" PRIu64 "\n", dead_count);
-    if (unhandled_count < dead_count)
-        printf("Unhandled dead letters: %" PRIu64 "\n", unhandled_count);
+    print_dead_letters(object, is_complete);
     print_losses(object);
     print_stale(object);
     printf("\n");
