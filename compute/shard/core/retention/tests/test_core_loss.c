@@ -232,6 +232,23 @@ Test(core_loss, skipped_messages_age_again_after_a_reset_back_to_them)
     cr_expect(lost(LOSS_RESET).count == 3 && lost(LOSS_RETENTION).count == 0);
 }
 
+Test(core_loss, skipped_messages_of_a_classic_group_age_again_after_a_reset_back_to_them)
+{
+    send(1);
+    (void)classic_commit(&test, TOPIC, 1);
+    send(3);
+    reset_to(GROUP_TO_LATEST);
+    classic_wait(&test, RETENTION_MS / 2);
+    cr_expect_eq(unread_ms(0), 0);
+    reset_to(GROUP_TO_EARLIEST);
+    fail_over();
+    cr_expect_eq(unread_ms(0), RETENTION_MS / 2);
+    classic_wait(&test, RETENTION_MS);
+    cr_expect_eq(unread_ms(0), 0);
+    trim(core->next_position);
+    cr_expect(lost(LOSS_RESET).count == 3 && lost(LOSS_RETENTION).count == 0);
+}
+
 Test(core_loss, a_reset_counts_the_open_delivery_of_an_expired_message)
 {
     send(3);
