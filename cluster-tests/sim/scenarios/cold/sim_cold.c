@@ -5,6 +5,7 @@
 #include "tools/admin/cluster/admin_bucket.h"
 
 #define SECOND_US UINT64_C(1000000)
+#define KEEP_US   (14 * SECOND_US) /* with --bucket=2: by then, some damage is older than a proof */
 
 void sim_cold_draw(struct sim_options *options)
 {
@@ -91,11 +92,22 @@ void sim_cold_set_again(struct sim_cold *cold)
         sim_cold_command(cold, "0s");
 }
 
-static void operate(struct sim_cold *cold)
+/* The usual draws rarely leave a damaged object beside local copies that are dropped much later. */
+static bool drops_late(const struct sim_cold *cold)
+{
+    return cold->world->options.bucket == 2;
+}
+
+static void operate(struct sim_cold *cold, uint64_t now_us)
 {
     static const char *const keep_locals[] = { "0s", "0s", "3s", "10s", "1h" };
     bool is_set = cold->keep_local != NULL && cold->code == ADMIN_DONE;
 
+    if (drops_late(cold)) {
+        if (!sim_program_runs(&cold->tidectl))
+            sim_cold_command(cold, now_us < KEEP_US ? "1h" : "0s");
+        return;
+    }
     if (sim_program_runs(&cold->tidectl) || (is_set && prng_chance(&cold->prng, 880)))
         return;
     sim_cold_command(
@@ -216,7 +228,7 @@ static void draw_fault(struct sim_cold *cold)
         : lot >= 7 ? "unreliable"
                    : "working",
         faults->slow_ms);
-    if (prng_chance(&cold->prng, 200))
+    if (drops_late(cold) || prng_chance(&cold->prng, 200))
         damage_object(cold);
     if (prng_chance(&cold->prng, 100))
         rotate_credentials(cold);
@@ -227,7 +239,7 @@ uint64_t sim_cold_step(struct sim_cold *cold, uint64_t now_us)
     if (cold == NULL)
         return UINT64_MAX;
     if (now_us >= cold->command_us) {
-        operate(cold);
+        operate(cold, now_us);
         cold->command_us = now_us + prng_between(&cold->prng, 1, 3 * SECOND_US);
     }
     if (now_us >= cold->fault_us) {

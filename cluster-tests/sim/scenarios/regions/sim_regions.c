@@ -16,6 +16,7 @@
 #define COMPARE_MS    2000u
 #define CALM_MS_MAX   90000u /* the longest wait of the product is a minute */
 #define STEP_MS_MAX   300000u
+#define RESTART_WAITS 120u /* a new mirror has ended its first rounds after so many */
 #define DAY_MS        86400000u
 
 /* ---- the ledger ------------------------------------------------------------------------------ */
@@ -330,6 +331,22 @@ static void calm(struct sim_regions *regions)
     regions->figures.partial_count = regions->exit == SIM_PASSED && regions->local.is_done;
 }
 
+/* The mirror returns to a backlog, and dies in its first rounds. Its lanes are far apart only then,
+ * which a loss at a drawn time nearly never meets. */
+static void restart_briefly(struct sim_regions *regions)
+{
+    struct sim_program *mirror = &regions->mirror.program;
+
+    cut_end(regions);
+    sim_program_kill(mirror);
+    regions->mirror_start_ms = UINT64_MAX;
+    run_ms(regions, prng_between(&regions->prng, 2000, 6000));
+    sim_world_say(mirror->world, "the mirror starts for the last time");
+    sim_regions_start(&regions->mirror, sim_regions_mirror);
+    mirror->waits_left = (uint32_t)prng_between(&regions->prng, 1, RESTART_WAITS);
+    await(regions, &regions->mirror);
+}
+
 static void source_lose(struct sim_regions *regions)
 {
     struct sim_world *source = regions->worlds[SIM_SOURCE];
@@ -369,7 +386,9 @@ void sim_regions_run(struct sim_regions *regions)
     set_up(regions);
     if (regions->exit == SIM_PASSED)
         endure(regions);
-    if (regions->exit == SIM_PASSED && regions->ending != SIM_ENDING_LOST)
+    if (regions->exit == SIM_PASSED && regions->ending == SIM_ENDING_RESTART)
+        restart_briefly(regions);
+    else if (regions->exit == SIM_PASSED && regions->ending != SIM_ENDING_LOST)
         calm(regions);
     if (regions->exit == SIM_PASSED)
         fail_over(regions);

@@ -26,7 +26,7 @@
 #define SIM_REGIONS_NAME_BYTES   40
 
 enum sim_side { SIM_SOURCE, SIM_STANDBY, SIM_SIDE_COUNT };
-enum sim_ending { SIM_ENDING_LOST = 1, SIM_ENDING_CALM, SIM_ENDING_PARTIAL };
+enum sim_ending { SIM_ENDING_LOST = 1, SIM_ENDING_CALM, SIM_ENDING_PARTIAL, SIM_ENDING_RESTART };
 /* A consumer's decision about a message. */
 enum sim_verdict { SIM_VERDICT_DONE, SIM_VERDICT_RETRY, SIM_VERDICT_DEAD };
 
