@@ -148,6 +148,9 @@ function(tide_test name)
     endif()
     if(NOT A_TIMEOUT)
         set(A_TIMEOUT 1200) # tells a test that hangs; sanitizers are slow
+        if(sanitized AND A_LABEL STREQUAL "sim")
+            set(A_TIMEOUT 6000) # Only the full run has these, and one takes ten minutes on a fast core.
+        endif()
     endif()
     if(NOT TIDE_TESTS OR TIDE_PORTABLE) # Callers may still add options to the target, but it is never built.
         add_library(${name} OBJECT EXCLUDE_FROM_ALL ${A_SOURCES})
