@@ -159,7 +159,9 @@ for row in rows:
 if listeners:
     print("\n| from send to listener | p50 ms | p99 ms | not delivered |\n|---|---|---|---|")
 for who, runs in listeners.items():
-    print(f"| {who} | {spread([r['p50Us'] / 1000 for r in runs], 2)} | {spread([r['p99Us'] / 1000 for r in runs], 1)} | {sum(r['failed'] for r in runs)} |")
+    # Latency.java gives an undelivered message the largest long as its latency.
+    p50, p99 = ([r[key] / 1000 if r[key] < 10 ** 15 else float("inf") for r in runs] for key in ("p50Us", "p99Us"))
+    print(f"| {who} | {spread(p50, 2)} | {spread(p99, 1)} | {sum(r['failed'] for r in runs)} |")
 if len(listeners) == 2:
     print("\np99 of tidemq to that of apache, in each round: " +
           spread([ours["p99Us"] / theirs["p99Us"] for ours, theirs in zip(listeners["tidemq"], listeners["apache"])], 2))
